@@ -76,7 +76,7 @@ pub async fn unsendable_message_is_refused_with_a_reason<R: Runtime>() {
 
     let hour = Duration::from_secs(3_600);
     let open: Vec<_> = (0..64).map(|_| first.query("is anybody there?", hour).expect("there is room")).collect();
-    assert_eq!(first.query("is anybody there?", hour).err(), Some(MessageError::TooMany));
+    assert_eq!(first.query("is anybody there?", hour).err(), Some(MessageError::TooManyQueries));
     drop(open);
     let answers = first.query("is anybody there?", hour).expect("the dropped queries have freed their slots");
     first.shutdown().await;

@@ -115,8 +115,7 @@ pub enum MessageError {
     },
     /// The member died, left or changed its address in the meantime. The message may still have arrived.
     Gone,
-    /// This node has reached a limit: 16 MiB of messages that are not acknowledged, 64 open queries, or 100 broadcasts
-    /// and queries in the last minute.
+    /// This node holds 16 MiB of messages that are not acknowledged.
     TooMany,
     /// The member's inbox is full, because its program reads messages too slowly or not at all. Or too many messages
     /// arrive there: it takes about 2,000 per second from one member, and 8,000 from all.
@@ -128,6 +127,10 @@ pub enum MessageError {
     NotAsked,
     /// This node has left the cluster or has stopped.
     Stopped,
+    /// This node has sent 100 broadcasts and queries in the last minute.
+    TooManyBroadcasts,
+    /// This node has 64 open queries.
+    TooManyQueries,
 }
 
 impl fmt::Display for MessageError {
@@ -147,10 +150,16 @@ impl fmt::Display for MessageError {
             MessageError::Gone => {
                 f.write_str("the member died, left or moved in the meantime; the message may still have arrived")
             }
-            MessageError::TooMany => f.write_str(
-                "the limit is 16 MiB of unacknowledged messages, 64 open queries, and 100 broadcasts and queries a \
-                 minute; try again later",
+            MessageError::TooMany => {
+                f.write_str("16 MiB of messages are not acknowledged yet, which is the limit; try again later")
+            }
+            MessageError::TooManyBroadcasts => f.write_str(
+                "this node has sent 100 broadcasts and queries within a minute, which is the limit; try again later, or \
+                 publish a key instead",
             ),
+            MessageError::TooManyQueries => {
+                f.write_str("64 queries are open, which is the limit; wait until one ends, or use shorter timeouts")
+            }
             MessageError::InboxFull => {
                 f.write_str("the member's inbox is full, because its program reads messages too slowly or not at all")
             }

@@ -79,9 +79,11 @@ impl Messenger<'_> {
         let until = timeout.map(|timeout| self.at.now + timeout.min(MAX_QUERY_TIMEOUT));
         let messages = &mut self.knowledge.messages;
         let body = Bytes::copy_from_slice(body);
-        let has_room = until.is_none() || messages.queries.has_room();
-        if !has_room || !messages.broadcasts.send(self.at, self.membership.own, id, body, until) {
-            return Err(MessageError::TooMany);
+        if until.is_some() && !messages.queries.has_room() {
+            return Err(MessageError::TooManyQueries);
+        }
+        if !messages.broadcasts.send(self.at, self.membership.own, id, body, until) {
+            return Err(MessageError::TooManyBroadcasts);
         }
 
         if let Some(until) = until {

@@ -188,10 +188,7 @@ impl Members {
 
     /// All peers in order of id.
     pub(crate) fn iter_sorted(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
-        // Each name is looked up once, not for every comparison.
-        let mut all: Vec<_> = self.peers.iter().map(|(id, peer)| (id.name_bytes(), id, peer)).collect();
-        all.sort_unstable_by_key(|(name, ..)| *name);
-        all.into_iter().map(|(_, id, peer)| (id, peer))
+        self.peers.iter_sorted()
     }
 
     /// Returns the peers at this address, up to `MAX_SCANNED_PER_ADDRESS`.

@@ -16,13 +16,38 @@ use crate::members::Peer;
 /// The peers and their ids. Each name has only one run here, so entries are hashed by name alone. Lookups take constant
 /// time.
 #[derive(Clone, Debug)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize), serde(from = "Saved"))]
 pub(super) struct Peers {
     /// In insertion order, except where removals moved entries. The order is the same on every machine.
-    #[cfg_attr(feature = "record", serde(with = "crate::members::in_order"))]
+    #[cfg_attr(feature = "record", serde(serialize_with = "crate::members::in_order::serialize"))]
     peers: IndexMap<ByName, Peer, FixedState>,
     /// The members that may have changed, been added or been removed since `take_changed`; `None` if tracking is off.
     changed: Option<Vec<NodeId>>,
+    /// The positions in `peers`, in order of name.
+    #[cfg_attr(feature = "record", serde(skip))]
+    sorted: Vec<u32>,
+}
+
+/// The checkpoint form of [`Peers`].
+#[cfg(feature = "record")]
+#[derive(serde::Deserialize)]
+struct Saved {
+    #[serde(with = "crate::members::in_order")]
+    peers: IndexMap<ByName, Peer, FixedState>,
+    changed: Option<Vec<NodeId>>,
+}
+
+#[cfg(feature = "record")]
+impl From<Saved> for Peers {
+    fn from(Saved { peers, changed }: Saved) -> Peers {
+        let mut sorted = Vec::from_iter((0..).take(peers.len()));
+        sorted.sort_unstable_by_key(|position| name_at(&peers, *position));
+        Peers { peers, changed, sorted }
+    }
+}
+
+fn name_at(peers: &IndexMap<ByName, Peer, FixedState>, position: u32) -> Option<&[u8]> {
+    peers.get_index(position as usize).map(|(ByName(id), _)| id.name_bytes())
 }
 
 /// Records that a member may have changed.
@@ -38,7 +63,7 @@ fn note(changed: &mut Option<Vec<NodeId>>, id: &NodeId) {
 impl Peers {
     /// `hash_seed` keeps peers from choosing names that collide.
     pub(super) fn new(hash_seed: u64) -> Peers {
-        Peers { peers: IndexMap::with_hasher(FixedState::with_seed(hash_seed)), changed: None }
+        Peers { peers: IndexMap::with_hasher(FixedState::with_seed(hash_seed)), changed: None, sorted: Vec::new() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -48,6 +73,7 @@ impl Peers {
     /// Reserves capacity for exactly `more` further peers.
     pub(super) fn reserve(&mut self, more: usize) {
         self.peers.reserve_exact(more);
+        self.sorted.reserve_exact(more);
     }
 
     /// Returns the position of the holder of `name`.
@@ -89,17 +115,20 @@ impl Peers {
         debug_assert!(self.holder(id.name_bytes()).is_none(), "a name has one holder");
         if self.peers.len() == self.peers.capacity() {
             // The default is to double, but this table is most of a node's memory in a large cluster.
-            self.peers.reserve_exact(self.peers.len() / 8 + 4);
+            self.reserve(self.peers.len() / 8 + 4);
         }
         note(&mut self.changed, &id);
         self.peers.insert(ByName(id), peer);
+        self.sort_in(self.peers.len() - 1);
     }
 
     /// Puts another member at `position` and returns the old one. No other member may have the new one's name.
     fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
         note(&mut self.changed, &id);
         let old = core::mem::replace(self.peers.get_index_mut(position)?.1, peer);
+        self.sort_out(position);
         let replaced = self.peers.replace_index(position, ByName(id));
+        self.sort_in(position);
         debug_assert!(replaced.is_ok(), "two members with one name");
         let ByName(old_id) = replaced.ok()?;
         note(&mut self.changed, &old_id);
@@ -108,9 +137,39 @@ impl Peers {
 
     /// Removes a peer, and moves the last one to its position.
     fn swap_remove(&mut self, position: usize) -> Option<(NodeId, Peer)> {
+        let last = self.peers.len().checked_sub(1).filter(|last| position <= *last)?;
+        self.sort_out(position);
+        self.sort_out(last);
         let (ByName(id), peer) = self.peers.swap_remove_index(position)?;
+        self.sort_in(position);
         note(&mut self.changed, &id);
         Some((id, peer))
+    }
+
+    /// Adds the peer at `position` to `sorted`, if there is one.
+    fn sort_in(&mut self, position: usize) {
+        if let Some((position, Err(rank))) = self.rank(position) {
+            self.sorted.insert(rank, position);
+        }
+    }
+
+    /// Removes the peer at `position` from `sorted`, if it is there.
+    fn sort_out(&mut self, position: usize) {
+        if let Some((_, Ok(rank))) = self.rank(position) {
+            self.sorted.remove(rank);
+        }
+    }
+
+    /// Searches `sorted` for the name of the peer at `position`.
+    fn rank(&self, position: usize) -> Option<(u32, Result<usize, usize>)> {
+        let position = u32::try_from(position).ok()?;
+        let name = name_at(&self.peers, position)?;
+        Some((position, self.sorted.binary_search_by_key(&Some(name), |other| name_at(&self.peers, *other))))
+    }
+
+    /// Returns all peers in order of name.
+    pub(super) fn iter_sorted(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        self.sorted.iter().filter_map(|position| self.at(*position as usize))
     }
 
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&NodeId, &Peer)> {

@@ -146,8 +146,7 @@ impl Node {
             let is_urgent =
                 batch.changes().iter().any(|(Change::Set { key, .. } | Change::Delete { key })| tells_of_health(key));
 
-            // The clone is cheap: it shares all unchanged key-values.
-            let mut own = node.knowledge.own.clone();
+            let mut own = node.knowledge.own.draft();
             let mut changes = Vec::new();
             for change in batch.changes() {
                 match change {
@@ -166,7 +165,8 @@ impl Node {
 
             let version = own.state().max_version();
             node.knowledge.change_own(at, |state, made| {
-                *state = own;
+                let written = batch.changes().iter().map(|(Change::Set { key, .. } | Change::Delete { key })| &**key);
+                state.adopt(own, written.chain(changes.iter().map(|change| &*change.key)));
                 *made = changes;
             });
             Ok(version)

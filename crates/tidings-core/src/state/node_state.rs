@@ -72,6 +72,8 @@ pub struct NodeState {
     known_to: u64,
     /// The total size of all entries, as counted by the limits.
     bytes: usize,
+    /// The number of entries that `iter` yields.
+    len: usize,
 }
 
 /// A change of one key that users can see.
@@ -138,7 +140,7 @@ impl NodeState {
 
     /// The readable keys in order, without reserved ones.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &VersionedValue)> {
-        self.iter_all().filter(|(key, value)| value.is_readable() && !key.starts_with(RESERVED_PREFIX))
+        self.iter_all().filter(|(key, value)| is_listed(key, value))
     }
 
     /// The readable keys that begin with `prefix`, in order. Reserved keys are included only if `prefix` itself is
@@ -162,16 +164,16 @@ impl NodeState {
         self.by_key.iter().map(|entry| (&*entry.key, &entry.value))
     }
 
-    /// The number of keys that [`NodeState::iter`] yields. Takes linear time.
+    /// The number of keys that [`NodeState::iter`] yields.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.iter().count()
+        self.len
     }
 
     /// Whether [`NodeState::iter`] yields nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.iter().next().is_none()
+        self.len == 0
     }
 
     /// The version up to which this copy is complete: it contains every key that the owner still held at these
@@ -590,6 +592,7 @@ impl NodeState {
         }
 
         self.bytes += new.bytes();
+        self.len += usize::from(is_listed(&new.key, &new.value));
         if new.value.status != ValueStatus::Set {
             self.ending.insert(new.clone());
             self.waiting.insert(new.clone());
@@ -615,9 +618,10 @@ impl NodeState {
         }
     }
 
-    /// Updates `bytes`, `ending` and `waiting` after an entry was removed from the other indexes.
+    /// Updates the counts, `ending` and `waiting` after an entry was removed from the other indexes.
     fn note_removed(&mut self, old: &Entry) {
         self.bytes -= old.bytes();
+        self.len -= usize::from(is_listed(&old.key, &old.value));
         if old.value.status != ValueStatus::Set {
             self.ending.remove(&old.value.version);
             self.waiting.remove(&(old.value.changed_at, old.value.version));
@@ -653,6 +657,9 @@ impl NodeState {
         if self.bytes != self.by_key.iter().map(|entry| entry.bytes()).sum::<usize>() {
             return Err("the byte count is wrong");
         }
+        if self.len != self.iter().count() {
+            return Err("the count of keys is wrong");
+        }
         if between(&self.ending, 0, self.last_gc_version).any(|entry| !self.is_superseded(entry.value.version)) {
             return Err("a tombstone or an expiring value at or below last_gc_version is still held");
         }
@@ -664,6 +671,10 @@ impl NodeState {
 fn between(tree: &Tree<ByVersion>, from: u64, up_to: u64) -> impl Iterator<Item = &Arc<Entry>> {
     let entries = if from < up_to { Some(tree.iter_from(&(from + 1))) } else { None };
     entries.into_iter().flatten().take_while(move |entry| entry.value.version <= up_to)
+}
+
+fn is_listed(key: &str, value: &VersionedValue) -> bool {
+    value.is_readable() && !key.starts_with(RESERVED_PREFIX)
 }
 
 fn is_past_grace(entry: &Entry, now: Instant, grace: Duration) -> bool {

@@ -245,6 +245,20 @@ impl OwnState {
         &self.state
     }
 
+    /// Returns a copy for a batch to change, in constant time: it shares the key-values, and has none of the lifetimes.
+    pub(crate) fn draft(&self) -> OwnState {
+        OwnState { state: Arc::clone(&self.state), lifetimes: Timers::default(), pinned: self.pinned.clone(), ..*self }
+    }
+
+    /// Takes over a [draft](OwnState::draft) in which these `keys` were set or deleted.
+    pub(crate) fn adopt<'a>(&mut self, draft: OwnState, keys: impl Iterator<Item = &'a str>) {
+        self.state = draft.state;
+        keys.for_each(|key| self.lifetimes.cancel(key));
+        for (at, key) in draft.lifetimes.iter() {
+            self.lifetimes.set(Arc::clone(key), *at);
+        }
+    }
+
     /// Sets a key, replaces its lifetime, and returns its version. The same value keeps its version, unless the old or
     /// the new lifetime is `GracePeriod`. The caller checks the limits.
     pub(crate) fn set(

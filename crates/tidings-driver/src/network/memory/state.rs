@@ -42,6 +42,7 @@ pub(super) enum Arrival {
 struct Host {
     name: String,
     crashes: u64,
+    ports: Vec<Id>,
 }
 
 struct Port {
@@ -97,7 +98,7 @@ impl State {
         if let Some(host) = self.find(name) {
             return Process { host, crashes: self.hosts[host].crashes };
         }
-        self.hosts.push(Host { name: name.to_owned(), crashes: 0 });
+        self.hosts.push(Host { name: name.to_owned(), crashes: 0, ports: Vec::new() });
         Process { host: self.hosts.len() - 1, crashes: 0 }
     }
 
@@ -116,7 +117,7 @@ impl State {
 
     pub(super) fn crash(&mut self, host: usize) {
         self.hosts[host].crashes += 1;
-        let ports = self.ports.iter().filter(|(_, port)| port.host == host).map(|(id, _)| *id);
+        let ports = self.hosts[host].ports.iter().copied();
         let ends = self.ends.iter().filter(|(_, end)| end.host == host).map(|(id, _)| *id);
         for id in ports.chain(ends).collect::<Vec<_>>() {
             self.close(id);
@@ -135,7 +136,11 @@ impl State {
         match to.ip().to_canonical() {
             IpAddr::V4(ip) if ip.is_loopback() => Some((from, Ipv4Addr::LOCALHOST.into())),
             ip if ip.is_loopback() => Some((from, ip)),
-            ip => Some(((0..self.hosts.len()).find(|host| ip_of(*host) == ip)?, ip_of(from))),
+            IpAddr::V4(ip) => {
+                let host = usize::try_from(ip.to_bits().checked_sub(FIRST_HOST.to_bits())?).ok()?;
+                (host < self.hosts.len()).then(|| (host, ip_of(from)))
+            }
+            IpAddr::V6(_) => None,
         }
     }
 
@@ -169,6 +174,7 @@ impl State {
         }
 
         let id = self.next_id();
+        self.hosts[process.host].ports.push(id);
         self.ports
             .insert(id, Port { host: process.host, protocol, address, arrivals: VecDeque::new(), receiver: None });
         Ok((id, address))
@@ -212,8 +218,8 @@ impl State {
 
     /// Returns the error for a closed port. Tests that come from real sockets often give all hosts loopback addresses.
     fn refusal(&self, host: usize, to: SocketAddr) -> io::Error {
-        let is_elsewhere = self.ports.values().any(|port| port.host != host && overlap(port.address, to));
-        if !(to.ip().is_loopback() && is_elsewhere) {
+        let is_elsewhere = || self.ports.values().any(|port| port.host != host && overlap(port.address, to));
+        if !(to.ip().is_loopback() && is_elsewhere()) {
             return ErrorKind::ConnectionRefused.into();
         }
 
@@ -223,9 +229,9 @@ impl State {
     }
 
     fn port_at(&mut self, host: usize, protocol: Protocol, address: SocketAddr) -> Option<&mut Port> {
-        self.ports
-            .values_mut()
-            .find(|port| port.host == host && port.protocol == protocol && overlap(port.address, address))
+        let is_there = |port: &Port| port.protocol == protocol && overlap(port.address, address);
+        let id = self.hosts[host].ports.iter().find(|id| self.ports.get(id).is_some_and(is_there))?;
+        self.ports.get_mut(id)
     }
 
     fn next_port(&mut self) -> u16 {
@@ -303,6 +309,7 @@ impl State {
     /// Removes a port with the streams that wait there, or one end of a stream.
     pub(super) fn close(&mut self, id: Id) {
         if let Some(port) = self.ports.remove(&id) {
+            self.hosts[port.host].ports.retain(|other| *other != id);
             self.woken.extend(port.receiver);
             for (arrival, _) in port.arrivals {
                 if let Arrival::Stream(end) = arrival {

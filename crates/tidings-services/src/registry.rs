@@ -85,11 +85,15 @@ pub(crate) enum Event {
     NewRound,
 }
 
-/// The instances and drains of one host. A clone shares the services that it does not change.
-#[derive(Clone, Debug, Default)]
+/// The instances and drains of one host. A step looks only at the services that it changes.
+#[derive(Debug, Default)]
 pub struct Registry {
     /// By name in lower case.
-    services: BTreeMap<Arc<str>, Arc<LocalService>>,
+    services: BTreeMap<Arc<str>, LocalService>,
+    /// The earliest deadline of each service that has one, and that no step is changing.
+    deadlines: BTreeSet<(Instant, Arc<str>)>,
+    /// The services with an instance that has lapsed or is starting, and those that a step is changing.
+    troubled: BTreeSet<Arc<str>>,
     host: Host,
     /// The latest value of `agent.absent`, even if the node's limits have kept it from being published.
     absent: String,
@@ -101,14 +105,15 @@ impl Registry {
     /// Takes what is known before the node starts, and returns the key-values with which it should join. They `fit`
     /// its limits, unless the keys that were written do not.
     pub fn start(inputs: &[Input<'_>], fit: impl Fn(&[(String, String)]) -> bool) -> (Registry, Vec<(String, String)>) {
-        let (mut key_values, empty) = (Vec::new(), Registry::default());
-        let mut draft = Draft::new(&empty, Instant::ZERO, inputs);
+        let (mut key_values, mut registry) = (Vec::new(), Registry::default());
+        let mut draft = Draft::new(&mut registry, Instant::ZERO, inputs);
         // If even the written keys exceed the limits, the node refuses to start, and reports why.
-        let _ = draft.publish(&empty, Instant::ZERO, Derived::Nothing, |changes| {
+        let _ = draft.publish(Instant::ZERO, Derived::Nothing, |changes| {
             key_values = changes.iter().filter_map(|(key, value)| Some(((*key).into(), (*value)?.0.into()))).collect();
             if fit(&key_values) { Ok(()) } else { Err(()) }
         });
-        (draft.next, key_values)
+        draft.keep();
+        (registry, key_values)
     }
 
     /// Applies all inputs or none. `publish` gets the changes of the node's keys, and must apply all or none too. If it
@@ -119,7 +124,7 @@ impl Registry {
         inputs: &[Input<'_>],
         mut publish: impl FnMut(&[Change<'_>]) -> Result<T, E>,
     ) -> Result<(T, Vec<Event>), E> {
-        // Most probes find what the last one did, and must not cost a look at all services.
+        // Most probes find what the last one did, and need no step.
         if matches!(inputs, [Input::Probe { key, result, .. }] if self.has_result(key, *result)) {
             return Ok((publish(&[])?, Vec::new()));
         }
@@ -128,12 +133,17 @@ impl Registry {
         let is_withdrawal = !inputs.iter().any(|it| matches!(it, Input::Write(_, (_, Some(_))) | Input::Probe { .. }));
         let least = if is_withdrawal { Derived::Nothing } else { Derived::PlainKey };
         let mut draft = Draft::new(self, now, inputs);
-        let published = draft.publish(self, now, least, &mut publish)?;
-        let changed = draft.next.changed_since(self);
-        *self = draft.next;
+        let published = match draft.publish(now, least, &mut publish) {
+            Ok(published) => published,
+            Err(error) => {
+                draft.undo();
+                return Err(error);
+            }
+        };
+        let (changed, events) = draft.keep();
 
         let relisted = if changed.len() > 1 { self.relist(now, &changed, publish) } else { None };
-        Ok((relisted.unwrap_or(published), draft.events))
+        Ok((relisted.unwrap_or(published), events))
     }
 
     /// Publishes the lists of these services one by one. In a single batch, one oversized list makes the node refuse all.
@@ -149,9 +159,12 @@ impl Registry {
                 continue;
             }
             let mut draft = Draft::new(self, now, &[]);
-            draft.next.service_mut(name);
-            if let Ok(published) = draft.publish(self, now, Derived::PlainKey, &mut publish) {
-                (*self, latest) = (draft.next, Some(published));
+            draft.service_mut(name);
+            if let Ok(published) = draft.publish(now, Derived::PlainKey, &mut publish) {
+                draft.keep();
+                latest = Some(published);
+            } else {
+                draft.undo();
             }
         }
         latest
@@ -166,23 +179,8 @@ impl Registry {
 
     /// Returns when to pass [`Input::Timeout`].
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let verdicts = self.instances().filter_map(|(.., instance)| instance.pending_until());
-        self.written().filter_map(|(_, entry)| entry.expires).chain(verdicts).min()
-    }
-
-    fn service_mut(&mut self, name: &str) -> &mut LocalService {
-        Arc::make_mut(self.services.entry(name.into()).or_default())
-    }
-
-    /// Returns the names of the services that have changed since the `old` state.
-    fn changed_since(&self, old: &Registry) -> Vec<Arc<str>> {
-        let mut changed = Vec::new();
-        for (name, service) in &self.services {
-            if !old.services.get(name).is_some_and(|old| Arc::ptr_eq(old, service)) {
-                changed.push(Arc::clone(name));
-            }
-        }
-        changed
+        let of_host = self.host.written().filter_map(|entry| entry.expires);
+        self.deadlines.first().map(|(at, _)| *at).into_iter().chain(of_host).min()
     }
 
     /// Returns all instances, each with the name of its service and its id.
@@ -190,14 +188,15 @@ impl Registry {
         self.services.iter().flat_map(|(name, it)| it.instances.iter().map(move |(id, it)| (&**name, &**id, it)))
     }
 
-    fn written(&self) -> impl Iterator<Item = (&str, &Entry)> {
-        let entries = self.services.values().flat_map(|service| service.written());
-        entries.chain(self.host.written()).map(|entry| (&*entry.key, entry))
+    /// Like `instances`, for only the services that may have one that has lapsed or is starting.
+    fn troubled_instances(&self) -> impl Iterator<Item = (&str, &str, &Instance)> {
+        let services = self.troubled.iter().filter_map(|name| self.services.get_key_value(name));
+        services.flat_map(|(name, it)| it.instances.iter().map(move |(id, it)| (&**name, &**id, it)))
     }
 
     /// Returns the instances that neither serve nor have been taken out on purpose.
     fn absences(&self) -> impl Iterator<Item = AbsentInstance<'_>> {
-        let undrained = self.instances().filter(|(name, id, _)| !self.is_drained(name, id));
+        let undrained = self.troubled_instances().filter(|(name, id, _)| !self.is_drained(name, id));
         undrained.filter_map(|(service, id, instance)| {
             Some(AbsentInstance { service, id, absence: instance.absence()?, reason: instance.abandoned_for() })
         })
@@ -205,8 +204,14 @@ impl Registry {
 
     /// Returns the instances that get requests.
     pub(crate) fn serving(&self) -> impl Iterator<Item = Scope> {
-        let serving = self.instances().filter(|(name, id, instance)| instance.serves() && !self.is_drained(name, id));
+        let serving = self.instances().filter(|(name, id, _)| self.serves(name, id));
         serving.map(|(name, id, _)| Scope::Instance(name.to_owned(), id.to_owned()))
+    }
+
+    /// Returns whether an instance gets requests.
+    pub(crate) fn serves(&self, name: &str, id: &str) -> bool {
+        let instance = self.services.get(name).and_then(|service| service.instances.get(id));
+        instance.is_some_and(Instance::serves) && !self.is_drained(name, id)
     }
 
     /// Returns what was written to a key of a service or of the host.

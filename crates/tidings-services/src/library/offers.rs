@@ -96,7 +96,11 @@ impl Publisher {
         self.check_keys_are_free(name)?;
 
         let mut ids = self.registrations.ids(name);
-        ids.extend(offered.keys().filter(|(other, _)| other == name).map(|(_, id)| id.clone()));
+        ids.extend(
+            offered
+                .range((name.clone(), String::new())..)
+                .map_while(|((other, id), _)| (other == name).then(|| id.clone())),
+        );
         if ids.contains(id) {
             let text = format!("this node offers {} already; drop that offer, or choose another id", scope(key));
             return Err(ServiceError::Taken(text));
@@ -105,7 +109,7 @@ impl Publisher {
 
         let new = Offered { address, failure: None, is_withheld: false };
         self.publish(key, &new, &[]).map_err(ServiceError::Write)?;
-        if self.registrations.unlisted().contains(name) {
+        if self.registrations.is_unlisted(name) {
             self.unregister(key, &Ending::Withdrawn);
             let advice = "offer fewer, shorten their ids, or raise the node's limits";
             return Err(ServiceError::TooMany(format!(
@@ -188,7 +192,7 @@ impl Publisher {
         let mut offered = lock(&self.offered);
         let is_withheld = offered.remove(key)?.is_withheld;
         let instance = scope(key);
-        let was_serving = lock(&self.slot.registry).serving().any(|serving| serving == instance);
+        let was_serving = lock(&self.slot.registry).serves(&key.0, &key.1);
 
         // The registry does not know of a drain whose key did not fit.
         let version = self.unregister(key, if is_withheld { &Ending::Withdrawn } else { ending });

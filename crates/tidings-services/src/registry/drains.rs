@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_driver::Lifetime;
 use tidings_driver::core::Instant;
 
 use super::instance::Entry;
+use super::service::LocalService;
 use super::{Change, Registry, Source};
 use crate::keys::{ALL_IDS, DEFAULT_ID, FORMER_MODE_KEY, HOST_DRAIN_KEY, MAINTENANCE, MODE_KEY, drain_key, is_drain};
 
@@ -126,24 +128,38 @@ impl Host {
     }
 }
 
+/// Returns the drains of a host and of these services, each with its reason.
+pub(super) fn drains_of<'a>(
+    host: &Host,
+    services: impl IntoIterator<Item = (&'a Arc<str>, &'a LocalService)>,
+) -> BTreeMap<Scope, String> {
+    let mut drains = BTreeMap::new();
+    if host.is_drained() {
+        drains.insert(Scope::Host, host.reason.as_ref().map(|it| it.text.clone()).unwrap_or_default());
+    }
+    for (name, service) in services {
+        if let Some(drain) = &service.drain {
+            drains.insert(Scope::Service(name.to_string()), drain.text.clone());
+        }
+        for (id, instance) in &service.instances {
+            if let Some(drain) = &instance.drain {
+                drains.insert(Scope::Instance(name.to_string(), id.clone()), drain.text.clone());
+            }
+        }
+    }
+    drains
+}
+
 impl Registry {
     /// Returns all drains in force, each with its reason.
     pub(super) fn drains(&self) -> BTreeMap<Scope, String> {
-        let mut drains = BTreeMap::new();
-        if self.host.is_drained() {
-            drains.insert(Scope::Host, self.host.reason.as_ref().map(|it| it.text.clone()).unwrap_or_default());
-        }
-        for (name, service) in &self.services {
-            if let Some(drain) = &service.drain {
-                drains.insert(Scope::Service(name.to_string()), drain.text.clone());
-            }
-        }
-        for (name, id, instance) in self.instances() {
-            if let Some(drain) = &instance.drain {
-                drains.insert(Scope::Instance(name.into(), id.into()), drain.text.clone());
-            }
-        }
-        drains
+        drains_of(&self.host, &self.services)
+    }
+
+    /// Returns whether exactly this scope has a drain.
+    pub(super) fn has_drain(&self, scope: &Scope) -> bool {
+        let service = scope.service().and_then(|name| self.services.get_key_value(name));
+        drains_of(&self.host, service).contains_key(scope)
     }
 
     pub(super) fn is_drained(&self, service: &str, id: &str) -> bool {
@@ -175,7 +191,7 @@ impl Registry {
         let former = former_mode.as_ref().map(|mode| (mode.text.clone(), mode.lifetime(now)));
         let mode = former.or_else(|| Some((configured_mode.clone()?, Lifetime::Forever)));
         let value = mode.filter(|(mode, _)| *scope == Scope::Host && mode != MAINTENANCE);
-        self.drains().contains_key(scope).then(|| (scope.key(), value))
+        self.has_drain(scope).then(|| (scope.key(), value))
     }
 
     /// Returns the drains that have outlasted their instances for long enough.

@@ -4,6 +4,7 @@
 //! are never stored.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Included, Unbounded};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use tracing::{info, warn};
 
 use super::drains::Host;
 use super::ending::Ending;
+use super::service::LocalService;
 use super::{Change, Event, Input, Registry, Scope, Source, Step};
 use crate::keys::{ABSENT_KEY, Absence, FORMER_MODE_KEY, classify};
 use crate::warning::Warning;
@@ -148,7 +150,8 @@ impl Registrations {
     /// Returns the written keys of all services, or `only` of one.
     pub fn keys(&self, only: Option<&str>) -> Vec<String> {
         let registry = self.lock();
-        let services = registry.services.iter().filter(|(name, _)| only.is_none_or(|only| only == &***name));
+        let names = only.map_or((Unbounded, Unbounded), |name| (Included(name), Included(name)));
+        let services = registry.services.range::<str, _>(names);
         services.flat_map(|(_, service)| service.written()).map(|entry| entry.key.clone()).collect()
     }
 
@@ -201,19 +204,25 @@ impl Registrations {
         self.lock().outdated_drains(self.cluster.now())
     }
 
-    /// Returns the keys that are published otherwise than they were written, each with what was written.
-    pub fn shadowed(&self) -> BTreeMap<String, Option<String>> {
+    /// Returns the keys that are published otherwise than they were written, each with what was written. With `only`,
+    /// looks at no other key.
+    pub fn shadowed(&self, only: Option<&str>) -> BTreeMap<String, Option<String>> {
         let registry = self.lock();
         let mut shadowed =
             BTreeMap::from_iter(registry.get(FORMER_MODE_KEY).map(|it| (it.key.clone(), Some(it.text.clone()))));
-        for service in registry.services.values().filter(|service| service.needs_list()) {
-            let written = BTreeMap::from_iter(service.written().map(|entry| (&entry.key, entry)));
-            for key in written.keys().copied().chain(service.published.keys()) {
-                let entry = written.get(key).copied();
-                if entry != service.published.get(key) {
-                    shadowed.insert(key.clone(), entry.map(|entry| entry.text.clone()));
-                }
+        let mut compare = |service: &LocalService, key: &str| {
+            shadowed.extend(service.shadowed(key).map(|written| (key.to_owned(), written)));
+        };
+
+        let Some(key) = only else {
+            for service in registry.services.values().filter(|service| service.needs_list()) {
+                let keys = service.written().map(|entry| &entry.key).chain(service.published.keys());
+                keys.for_each(|key| compare(service, key));
             }
+            return shadowed;
+        };
+        if let Some(service) = classify(key).and_then(|(name, _)| registry.services.get(&*name)) {
+            compare(service, key);
         }
         shadowed
     }
@@ -227,8 +236,13 @@ impl Registrations {
         (!names.is_empty()).then(|| Warning::new("instances-unlisted", text, None, advice))
     }
 
+    /// Returns whether a service's list does not fit.
+    pub(crate) fn is_unlisted(&self, name: &str) -> bool {
+        self.lock().services.get(name).is_some_and(|service| service.is_unlisted(name))
+    }
+
     /// Returns the services whose lists do not fit.
-    pub(crate) fn unlisted(&self) -> Vec<String> {
+    fn unlisted(&self) -> Vec<String> {
         let registry = self.lock();
         let unlisted = registry.services.iter().filter(|(name, service)| service.is_unlisted(name));
         unlisted.map(|(name, _)| name.to_string()).collect()

@@ -51,6 +51,23 @@ impl LocalService {
         self.instances.is_empty() && self.written().next().is_none()
     }
 
+    /// Returns when its next lifetime ends, or the time for a successor's start runs out.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let verdicts = self.instances.values().filter_map(Instance::pending_until);
+        self.written().filter_map(|entry| entry.expires).chain(verdicts).min()
+    }
+
+    /// Returns whether an instance has lapsed or is starting.
+    pub(super) fn is_troubled(&self) -> bool {
+        self.instances.values().any(|instance| instance.has_lapsed() || instance.absence().is_some())
+    }
+
+    /// Returns what was written to a key, if that is published otherwise.
+    pub(super) fn shadowed(&self, key: &str) -> Option<Option<String>> {
+        let entry = self.written().find(|entry| entry.key == key);
+        (self.needs_list() && entry != self.published.get(key)).then(|| entry.map(|entry| entry.text.clone()))
+    }
+
     /// Returns whether an instance is drained, apart from its host.
     pub(super) fn drains(&self, id: &str) -> bool {
         self.drain.is_some() || self.instances.get(id).is_some_and(|instance| instance.drain.is_some())

@@ -205,7 +205,7 @@ impl Trial {
         let Trial { host, reference, limits, .. } = self;
         let checks = Vec::from_iter(reference.checks().map(key_of));
         let settings = Vec::from_iter(reference.configured.iter().map(Scope::key));
-        let written = host.registry.written().map(|(_, entry)| entry);
+        let written = host.registry.services.values().flat_map(|it| it.written()).chain(host.registry.host.written());
         let stored = Vec::from_iter(written.filter(|it| it.source == Source::Command && !checks.contains(&it.key)));
         let lapsed = Vec::from_iter(reference.unexcused().map(key_of));
 
@@ -269,6 +269,15 @@ impl Drop for Trial {
     }
 }
 
+/// Holds the indexes against a look at all services.
+fn check_indexes(registry: &Registry) {
+    let services = || registry.services.iter().map(|(name, service)| (Arc::clone(name), service));
+    let deadlines = services().filter_map(|(name, service)| Some((service.deadline()?, name)));
+    assert_eq!(registry.deadlines, deadlines.collect());
+    assert_eq!(registry.troubled, services().filter(|(_, it)| it.is_troubled()).map(|(name, _)| name).collect());
+    assert_eq!(registry.absent, crate::keys::encode_absences(registry.absences()));
+}
+
 const ROOMY: (usize, usize) = (1_000, 1 << 20);
 
 /// `TIDINGS_SEEDS` sets the number of trials.
@@ -288,6 +297,7 @@ fn registry_agrees_with_the_reference() {
         for _ in 0..250 {
             trial.step();
             trial.check();
+            check_indexes(&trial.host.registry);
 
             unlisted += trial.host.registry.services.iter().filter(|(name, it)| it.is_unlisted(name)).count();
             lapses += trial

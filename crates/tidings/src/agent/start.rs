@@ -97,11 +97,13 @@ fn first_keys(
     }
 
     // Without derived keys, the start itself is the only check that is needed.
-    let configured = BTreeSet::from_iter(key_values.iter().chain(results));
-    let is_written = |pair: &(String, String)| {
-        configured.contains(pair)
-            || stored.iter().any(|(key, it)| *key == pair.0 && matches!(it, Stored::Value(it) if *it == pair.1))
-    };
+    let mut written = BTreeSet::from_iter(key_values.iter().chain(results).map(|(key, value)| (key, value)));
+    for (key, stored) in stored {
+        if let Stored::Value(value) = stored {
+            written.insert((key, value));
+        }
+    }
+    let is_written = |(key, value): &(String, String)| written.contains(&(key, value));
     Registry::start(&inputs, |all| {
         all.iter().all(is_written) || protected(loaded).is_ok_and(|it| it.key_values(all.to_vec()).check().is_ok())
     })

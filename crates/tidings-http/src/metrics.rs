@@ -1,6 +1,5 @@
 //! A node's metrics for Prometheus.
 
-mod key_counts;
 #[cfg_attr(not(feature = "router"), allow(unreachable_pub, reason = "only the router exports `Output`"))]
 pub(crate) mod output;
 mod shared;
@@ -14,10 +13,10 @@ use std::time::SystemTime;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 use tidings_driver::core::PacketCounts;
+use tidings_driver::core::{NodeState, RESERVED_PREFIX};
 use tidings_driver::{Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, OutcomeCounts, Runtime};
 use tidings_services::internal::keys;
 
-use self::key_counts::{KeyCounter, KeyCounts};
 use self::output::{Output, Registered};
 
 /// Phi is exported for at most this many members, those with the highest values, to bound the number of series.
@@ -84,8 +83,7 @@ impl Metrics {
             extra.push(Arc::new(move |out| shared::encode(&map, out)));
         }
 
-        let keys = KeyCounter::default();
-        let scrape = move || Scrape::of(&cluster, &keys, R::now().saturating_duration_since(started).as_secs_f64());
+        let scrape = move || Scrape::of(&cluster, R::now().saturating_duration_since(started).as_secs_f64());
         Metrics { scrape: Arc::new(scrape), api: Arc::default(), extra }
     }
 
@@ -157,7 +155,8 @@ struct Scrape {
     /// The names and phi values of the most suspected members, highest first.
     phi: Vec<(String, f64)>,
     phi_threshold: f64,
-    keys: KeyCounts,
+    key_values: u64,
+    tombstones: u64,
     /// Age in seconds of this node's oldest unconfirmed write.
     unconfirmed_s: f64,
     versions_behind: u64,
@@ -167,8 +166,13 @@ struct Scrape {
     certificate_expiry: u64,
 }
 
+/// Counts a member's tombstones, and looks only at its few reserved keys.
+fn tombstones(state: &NodeState) -> usize {
+    state.entries() - state.len() - state.iter_prefix(RESERVED_PREFIX).count()
+}
+
 impl Scrape {
-    fn of<R: Runtime>(cluster: &Cluster<R>, keys: &KeyCounter, uptime_s: f64) -> Scrape {
+    fn of<R: Runtime>(cluster: &Cluster<R>, uptime_s: f64) -> Scrape {
         let snapshot = cluster.snapshot();
         let stats = cluster.stats();
         let count = |liveness| snapshot.members.iter().filter(|member| member.liveness == liveness).count() as u64;
@@ -200,7 +204,8 @@ impl Scrape {
             failing_checks: failing_checks(cluster),
             phi,
             phi_threshold: cluster.config().failure_detector.phi_threshold,
-            keys: keys.total(&snapshot.members),
+            key_values: snapshot.members.iter().map(|member| member.state.len() as u64).sum(),
+            tombstones: snapshot.members.iter().map(|member| tombstones(&member.state) as u64).sum(),
             unconfirmed_s: cluster.unconfirmed_for().unwrap_or_default().as_secs_f64(),
             versions_behind: cluster.versions_behind(),
             missing_s: cluster.missing_key_values().map_or(0.0, |(_, time)| time.as_secs_f64()),
@@ -377,8 +382,8 @@ impl Scrape {
         out.gauge_f64("member_phi_max", "The highest phi of any member", highest)?;
         let help = "While an aiocluster node is in the cluster, members with a higher phi are dead";
         out.gauge_f64("phi_threshold", help, self.phi_threshold)?;
-        out.gauge("key_values", "Key-values of all members", self.keys.key_values)?;
-        out.gauge("tombstones", "Tombstones of deleted keys, of all members", self.keys.tombstones)
+        out.gauge("key_values", "Key-values of all members", self.key_values)?;
+        out.gauge("tombstones", "Tombstones of deleted keys, of all members", self.tombstones)
     }
 
     fn events(&self, out: &mut Output<'_>) -> fmt::Result {

@@ -5,6 +5,7 @@
 mod access;
 mod api;
 mod call;
+mod certainty;
 mod choice;
 mod copies;
 mod diagnostics;

@@ -30,7 +30,7 @@ pub(super) async fn forget(
         json!({"everywhere": true})
     } else {
         problems::forget(&api.cluster, api.catalogue.as_ref(), api.history.as_ref(), &name)
-            .map_err(|error| refusal(&error, &name))?;
+            .map_err(|error| refusal(&api, &error, &name))?;
         json!({})
     };
 
@@ -53,7 +53,7 @@ fn forget_everywhere(api: &ClusterApi, name: &str) -> Result<(), Problem> {
     }
 
     problems::forget_everywhere(&api.cluster, api.catalogue.as_ref(), history, name).map_err(|error| match error {
-        EverywhereError::Member(error) => refusal(&error, name),
+        EverywhereError::Member(error) => refusal(api, &error, name),
         EverywhereError::Key(error) => {
             let detail = format!("the request cannot be published: {error}; ask another agent");
             Problem::new(StatusCode::CONFLICT, "state-too-large", detail)
@@ -61,9 +61,9 @@ fn forget_everywhere(api: &ClusterApi, name: &str) -> Result<(), Problem> {
     })
 }
 
-fn refusal(error: &ForgetError, name: &str) -> Problem {
+fn refusal(api: &ClusterApi, error: &ForgetError, name: &str) -> Problem {
     match error {
         ForgetError::Live { .. } => Problem::new(StatusCode::CONFLICT, "still-live", error.to_string()),
-        _ => Problem::unknown_node(name),
+        _ => api.absence_of(name),
     }
 }

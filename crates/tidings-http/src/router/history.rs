@@ -2,30 +2,34 @@
 
 use std::fmt;
 
+use axum::Router;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
+use axum::response::Response;
 use axum::routing::get;
-use axum::{Json, Router};
 use tidings_services::internal::Warning;
-use tidings_services::internal::history::{Answer, History, Question};
+use tidings_services::internal::history::{History, Question};
 
+use super::api::ClusterApi;
 use super::diagnostics::Diagnostics;
+use super::large::LargeAnswers;
 use super::problem::Problem;
 use crate::metrics::output::Output;
 
 /// The most series of `tidings_member_excused`.
 const MAX_EXCUSED: usize = 100;
 
-pub(super) fn routes(state: History) -> Router {
-    Router::new().route("/v1/history", get(history)).with_state(state)
+pub(super) fn routes(api: &ClusterApi) -> Router {
+    let Some(state) = api.history.clone() else { return Router::new() };
+    Router::new().route("/v1/history", get(history)).with_state((state, api.large.clone()))
 }
 
 async fn history(
-    State(history): State<History>,
+    State((history, large)): State<(History, LargeAnswers)>,
     question: Result<Query<Question>, QueryRejection>,
-) -> Result<Json<Answer>, Problem> {
+) -> Result<Response, Problem> {
     let Query(question) = question?;
-    Ok(Json(history.answer(&question)))
+    large.json(history, move |history, out| out.json(&history.answer(&question))).await
 }
 
 impl Diagnostics for History {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use tidings_services::internal::keys::is_drained;
 use tidings_services::internal::problems::Problems;
 use tidings_services::internal::{Warning, seconds};
@@ -33,7 +33,7 @@ pub(crate) struct MembersJson<'a, K> {
     warnings: &'a [Warning],
     /// All that is wrong now, if the `problems` parameter asks for it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) problems: Option<Problems>,
+    pub(crate) problems: Option<&'a Problems>,
     seeds: Vec<SeedJson<'a>>,
     members: Vec<MemberJson<'a, K>>,
 }
@@ -114,7 +114,13 @@ struct FailureJson<'a> {
 }
 
 /// The response of `GET /v1/nodes/{name}/keys`. Deleted keys are omitted.
-pub(crate) type KeysJson<'a> = BTreeMap<&'a str, ValueJson<'a>>;
+pub(crate) struct KeysJson<'a>(&'a NodeState);
+
+impl Serialize for KeysJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(key, held)| (key, ValueJson::of(held))))
+    }
+}
 
 /// Describes the members of `group`, or without one, all that `choice` admits.
 pub(crate) fn members<'a>(view: &'a View, mut choice: Choice, group: Option<&'a MemberList>) -> MembersJson<'a, usize> {
@@ -139,7 +145,7 @@ pub(crate) fn state(view: &View) -> MembersJson<'_, KeysJson<'_>> {
 }
 
 pub(crate) fn keys(state: &NodeState) -> KeysJson<'_> {
-    state.iter().map(|(key, held)| (key, ValueJson::of(held))).collect()
+    KeysJson(state)
 }
 
 fn describe<'a, K>(

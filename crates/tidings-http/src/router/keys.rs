@@ -10,7 +10,7 @@ use axum::extract::rejection::{BytesRejection, QueryRejection};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize, Serializer};
 use tidings_services::internal::registry::registry_of;
 use tidings_tokio::core::internal::shared_map::is_map_key;
 use tidings_tokio::{Lifetime, NodeState};
@@ -39,10 +39,11 @@ struct Written {
 }
 
 impl Written {
-    fn read(api: &ClusterApi) -> Written {
+    /// Reads all keys, or enough to [`get`](Written::get) `only` one.
+    fn read(api: &ClusterApi, only: Option<&str>) -> Written {
         let published = api.cluster.member(api.cluster.name()).map(|own| own.state).unwrap_or_default();
         let registrations = api.registrations.clone().or_else(|| registry_of(&api.cluster));
-        Written { published, shadowed: registrations.map(|it| it.shadowed()).unwrap_or_default() }
+        Written { published, shadowed: registrations.map(|it| it.shadowed(only)).unwrap_or_default() }
     }
 
     fn get(&self, key: &str) -> Option<ValueJson<'_>> {
@@ -51,6 +52,16 @@ impl Written {
             return published.filter(|held| held.is_readable()).map(ValueJson::of);
         };
         Some(ValueJson { value: written.as_ref()?, version: self.published.max_version(), status: "set" })
+    }
+}
+
+impl Serialize for Written {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut keys = Vec::from_iter(self.published.iter().map(|(key, _)| key));
+        keys.extend(self.shadowed.keys().map(String::as_str));
+        keys.sort();
+        keys.dedup();
+        serializer.collect_map(keys.into_iter().filter_map(|key| Some((key, self.get(key)?))))
     }
 }
 
@@ -79,14 +90,12 @@ pub(crate) async fn set(
 }
 
 /// `GET /v1/keys`: returns this node's key-values.
-pub(crate) async fn all(State(api): State<ClusterApi>) -> Response {
-    let written = Written::read(&api);
-    let keys = written.published.iter().map(|(key, _)| key).chain(written.shadowed.keys().map(String::as_str));
-    Json(BTreeMap::from_iter(keys.filter_map(|key| Some((key, written.get(key)?))))).into_response()
+pub(crate) async fn all(State(api): State<ClusterApi>) -> Result<Response, Problem> {
+    api.large.json(Written::read(&api, None), |written, out| out.json(written)).await
 }
 
 pub(crate) async fn get(State(api): State<ClusterApi>, OwnPath([key]): OwnPath<1>) -> Result<Response, Problem> {
-    match Written::read(&api).get(&key) {
+    match Written::read(&api, Some(&key)).get(&key) {
         Some(held) => Ok(Json(held).into_response()),
         None => {
             let detail = format!("this node has no key {key:?}");
@@ -101,7 +110,7 @@ pub(crate) async fn delete(State(api): State<ClusterApi>, OwnPath([key]): OwnPat
     match api.delete_key(&key).await? {
         Some(version) => Ok(changed(&key, ValueJson { value: "", version, status: "deleted" })),
         // The node keeps `cluster.key`. A script that deletes all keys must not fail for that.
-        None => Ok(changed(&key, Written::read(&api).get(&key).ok_or_else(|| unknown_own_key(&key))?)),
+        None => Ok(changed(&key, Written::read(&api, Some(&key)).get(&key).ok_or_else(|| unknown_own_key(&key))?)),
     }
 }
 

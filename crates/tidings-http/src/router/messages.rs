@@ -31,6 +31,7 @@ type Body = Result<Bytes, BytesRejection>;
 /// `POST /v1/broadcast`.
 pub(super) async fn broadcast(State(api): State<ClusterApi>, body: Body) -> Result<Response, Problem> {
     let body = body.map_err(unread)?;
+    api.require_audience()?;
     api.cluster.broadcast(&body)?;
     // The node leaves itself out, but its listeners are other programs than the caller.
     if let Some(inbox) = &api.inbox {
@@ -46,7 +47,7 @@ pub(super) async fn send(
     body: Body,
 ) -> Result<Response, Problem> {
     let body = body.map_err(unread)?;
-    let member = api.cluster.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
+    let member = api.member(&name)?;
     api.cluster.send(&member.id, body).await?;
     Ok(Json(json!({})).into_response())
 }
@@ -178,7 +179,9 @@ impl From<MessageError> for Problem {
             MessageError::OtherDialect => (StatusCode::CONFLICT, "other-dialect"),
             MessageError::TooLong { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "message-too-large"),
             MessageError::NotLive { .. } => (StatusCode::CONFLICT, "not-live"),
-            MessageError::TooMany => (StatusCode::TOO_MANY_REQUESTS, "too-many-messages"),
+            MessageError::TooMany | MessageError::TooManyBroadcasts | MessageError::TooManyQueries => {
+                (StatusCode::TOO_MANY_REQUESTS, "too-many-messages")
+            }
             MessageError::InboxFull => (StatusCode::TOO_MANY_REQUESTS, "inbox-full"),
             MessageError::NotAsked => (StatusCode::CONFLICT, "not-asked"),
             MessageError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "leaving"),

@@ -118,7 +118,7 @@ impl Api {
             shared: self.0.shared_map.is_some(),
             history: self.0.history.is_some(),
         }]);
-        let history = self.0.history.clone().map(history::routes).unwrap_or_default();
+        let history = history::routes(&self.0);
         routes(self.0.clone())
             .merge(services::routes(&self.0))
             .merge(history)

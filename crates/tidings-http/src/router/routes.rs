@@ -11,10 +11,12 @@ use axum::{Json, Router};
 use serde_json::json;
 use tidings_driver::internal::may_have_outdated_key;
 use tidings_services::internal::problems::with_flags;
+use tidings_tokio::Member;
 use tidings_tokio::SeedState;
 
 use super::api::{ClusterApi, ReloadRequest};
 use super::choice::Choice;
+use super::large::Chunks;
 use super::path::OwnPath;
 use super::problem::{MAX_BODY_BYTES, Problem};
 use super::value::ValueJson;
@@ -72,30 +74,37 @@ async fn members(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Re
     for problem in problems.iter_mut().flat_map(|problems| &mut problems.present) {
         problem.advice = with_flags(&problem.advice, api.cluster.name(), choice.api.as_deref(), None);
     }
-    let mut answer = json::members(&view, choice, list.as_ref());
-    answer.problems = problems;
-    Ok(Json(answer).into_response())
+    let describe = move |view: &View, out: &mut Chunks| {
+        let mut answer = json::members(view, choice.clone(), list.as_ref());
+        answer.problems = problems.as_ref();
+        out.json(&answer)
+    };
+    api.large.json(view, describe).await
 }
 
 async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {
-    api.large.json(View::of(&api), |view, out| out.write(&json::state(view))).await
+    api.large.json(View::of(&api), |view, out| out.json(&json::state(view))).await
 }
 
 async fn node_keys(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
-    let member = api.cluster.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
-    Ok(Json(json::keys(&member.state)).into_response())
+    api.require_all_keys(&name)?;
+    api.large.json(api.member(&name)?.state, |state, out| out.json(&json::keys(state))).await
 }
 
 async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2>) -> Result<Response, Problem> {
-    let member = api.cluster.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
-    match member.state.get_versioned(&key).filter(|held| held.is_readable()) {
-        Some(held) => Ok(Json(ValueJson::of(held)).into_response()),
-        None => {
-            let problem =
-                Problem::new(StatusCode::NOT_FOUND, "unknown-key", format!("member {name:?} has no key {key:?}"));
-            Err(problem.hint("GET /v1/nodes/{name}/keys lists its keys"))
-        }
+    let read = |member: Member| {
+        let held = member.state.get_versioned(&key).filter(|held| held.is_readable())?;
+        Some(Json(ValueJson::of(held)).into_response())
+    };
+    if let Some(found) = api.cluster.member(&name).and_then(read) {
+        return Ok(found);
     }
+
+    api.require_all_keys(&name)?;
+    read(api.member(&name)?).ok_or_else(|| {
+        Problem::new(StatusCode::NOT_FOUND, "unknown-key", format!("member {name:?} has no key {key:?}"))
+            .hint("GET /v1/nodes/{name}/keys lists its keys")
+    })
 }
 
 /// Returns this agent's view, for other agents that compare views.

@@ -5,16 +5,17 @@ mod drain;
 
 use std::collections::BTreeMap;
 
+use axum::Router;
 use axum::extract::State as Extract;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::get;
-use axum::{Json, Router};
 use serde::Serialize;
 use tidings_services::internal::keys::{Absence, absences};
 use tidings_services::internal::{Catalogue, InstanceHealth, Lookup, ServiceHealth, State, survey};
 
 use super::api::ClusterApi;
+use super::large::Chunks;
 use super::path::OwnPath;
 use super::problem::Problem;
 
@@ -88,11 +89,12 @@ pub(super) fn routes(api: &ClusterApi) -> Router {
         .merge(drain::routes(api, catalogue))
 }
 
-async fn all(Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>) -> Response {
+async fn all(Extract((api, catalogue)): Extract<(ClusterApi, Catalogue)>) -> Result<Response, Problem> {
     let synced = is_current(&api, &catalogue).await;
-    let services = survey(&catalogue, None);
-    let services = services.iter().map(ServiceJson::brief).collect();
-    Json(ServicesJson { synced, services }).into_response()
+    let describe = move |catalogue: &Catalogue, out: &mut Chunks| {
+        out.json(&ServicesJson { synced, services: survey(catalogue, None).iter().map(ServiceJson::brief).collect() })
+    };
+    api.large.json(catalogue, describe).await
 }
 
 async fn one(
@@ -120,7 +122,7 @@ async fn one(
         let problem = Problem::new(StatusCode::NOT_FOUND, "unknown-service", detail);
         return Err(problem.hint("GET /v1/services lists all services"));
     };
-    Ok(Json(ServiceJson::full(&service)).into_response())
+    api.large.json(service, |service, out| out.json(&ServiceJson::full(service))).await
 }
 
 /// Returns a service without instances, if a check of one has no result yet, as just after an undrain.

@@ -23,6 +23,7 @@ use tidings_tokio::{Dialect, Liveness, SeedState, SharedEntry, SharedError, Shar
 use super::api::ClusterApi;
 use super::copies::Copies;
 use super::keys::{not_leaving, text};
+use super::large::Chunks;
 use super::path::OwnPath;
 use super::problem::Problem;
 
@@ -97,9 +98,10 @@ async fn list(
     let Query(ListParameters { prefix, stale }) = parameters?;
     let staleness = shared.require_readable(stale.as_deref())?;
 
-    let entries = shared.map.list(&prefix);
-    let values: BTreeMap<_, _> = entries.iter().map(|entry| (&*entry.key, EntryJson::of(entry))).collect();
-    Ok((staleness, Json(values)).into_response())
+    let describe = |entries: &Vec<SharedEntry>, out: &mut Chunks| {
+        out.json(&BTreeMap::from_iter(entries.iter().map(|entry| (&*entry.key, EntryJson::of(entry)))))
+    };
+    Ok((staleness, shared.api.large.json(shared.map.list(&prefix), describe).await?).into_response())
 }
 
 async fn read(

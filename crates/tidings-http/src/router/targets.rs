@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::Json;
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use serde::Serialize;
 use tidings_services::internal::keys::{SERVICE_PREFIX, parse_target};
 use tidings_services::internal::{Catalogue, Instances, Locality, Lookup};
@@ -15,6 +14,7 @@ use tidings_tokio::{Member, Tokio};
 use super::api::ClusterApi;
 use super::filter::MemberFilter;
 use super::groups::{GroupQuery, parse_hold};
+use super::large::Chunks;
 use super::path::OwnPath;
 use super::problem::Problem;
 
@@ -57,7 +57,7 @@ pub(crate) async fn targets(
                 "instances lists what serves or is held; leave out having, state and hold_s".into(),
             ));
         }
-        return instance_targets(&api, &key, &show).await;
+        return instance_targets(&api, &key, show).await;
     }
     filter.require_key(&key);
     let query = GroupQuery::new(&filter, &show, hold)?;
@@ -67,17 +67,18 @@ pub(crate) async fn targets(
         return Err(Problem::not_synced());
     }
 
-    let respond = |members: Vec<&Member>| {
-        let locality =
-            api.catalogue.as_ref().map_or_else(|| Arc::new(Locality::new::<Tokio>(&api.cluster)), Catalogue::locality);
-        let groups =
-            members.into_iter().filter_map(|member| target_group(member, &key, &show, hold.is_some(), &locality));
-        Json(groups.collect::<Vec<_>>()).into_response()
+    let members = if filter.names_ended_state() {
+        Vec::from_iter(api.cluster.snapshot().members.into_iter().filter(|member| filter.admits(member)))
+    } else {
+        Vec::from_iter(api.list(&query).await?.iter().cloned())
     };
-    if filter.names_ended_state() {
-        return Ok(respond(api.cluster.snapshot().members.iter().filter(|member| filter.admits(member)).collect()));
-    }
-    Ok(respond(api.list(&query).await?.iter().collect()))
+    let locality =
+        api.catalogue.as_ref().map_or_else(|| Arc::new(Locality::new::<Tokio>(&api.cluster)), Catalogue::locality);
+    let describe = move |members: &Vec<Member>, out: &mut Chunks| {
+        let groups = members.iter().filter_map(|member| target_group(member, &key, &show, hold.is_some(), &locality));
+        out.json(&Vec::from_iter(groups))
+    };
+    api.large.json(members, describe).await
 }
 
 fn target_group<'a>(
@@ -106,7 +107,7 @@ fn target_group<'a>(
     Some(TargetGroup { targets, labels })
 }
 
-async fn instance_targets(api: &ClusterApi, key: &str, show: &[String]) -> Result<Response, Problem> {
+async fn instance_targets(api: &ClusterApi, key: &str, show: Vec<String>) -> Result<Response, Problem> {
     let Some(name) = key.strip_prefix(SERVICE_PREFIX) else {
         return Err(bad_instances(format!("the key {key:?} has no instances; name one of the form service.NAME")));
     };
@@ -124,14 +125,17 @@ async fn instance_targets(api: &ClusterApi, key: &str, show: &[String]) -> Resul
     };
 
     let snapshot = api.cluster.snapshot();
-    let groups = instances.iter().map(|instance| {
-        let held = if instance.is_held() { "true" } else { "false" };
-        let own = [("name", instance.member()), ("id", instance.id()), ("held", held)];
-        let mut labels = BTreeMap::from(own.map(|(label, value)| (format!("__meta_tidings_{label}"), value)));
-        labels.extend(snapshot.member(instance.member()).into_iter().flat_map(|member| key_labels(member, show)));
-        TargetGroup { targets: vec![instance.address().to_string()], labels }
-    });
-    Ok(Json(Vec::from_iter(groups)).into_response())
+    let describe = move |instances: &Instances, out: &mut Chunks| {
+        let groups = instances.iter().map(|instance| {
+            let held = if instance.is_held() { "true" } else { "false" };
+            let own = [("name", instance.member()), ("id", instance.id()), ("held", held)];
+            let mut labels = BTreeMap::from(own.map(|(label, value)| (format!("__meta_tidings_{label}"), value)));
+            labels.extend(snapshot.member(instance.member()).into_iter().flat_map(|member| key_labels(member, &show)));
+            TargetGroup { targets: vec![instance.address().to_string()], labels }
+        });
+        out.json(&Vec::from_iter(groups))
+    };
+    api.large.json(instances, describe).await
 }
 
 fn key_labels<'a>(member: &'a Member, show: &[String]) -> impl Iterator<Item = (String, &'a str)> {

@@ -31,6 +31,8 @@ pub(crate) enum CommandError {
     NotRun { program: OsString, source: io::Error },
     /// `follow` or `listen` got SIGHUP.
     HungUp,
+    /// The agent has found nothing, but has not caught up with its cluster.
+    NotSynced,
     /// The API has no routes for services.
     NoServices,
     /// The API is not an agent's, and so has no route for drains.
@@ -68,6 +70,7 @@ impl CommandError {
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
             CommandError::Refused(_)
+            | CommandError::NotSynced
             | CommandError::NoServices
             | CommandError::CannotDrain
             | CommandError::NotServing { .. }
@@ -154,6 +157,9 @@ impl fmt::Display for CommandError {
                 "cannot run {program:?}: {source}; name an executable file, or use a shell, as in -- sh -c 'COMMAND'"
             ),
             CommandError::HungUp => f.write_str("stopped by SIGHUP"),
+            CommandError::NotSynced => {
+                f.write_str("the agent is not synced yet, so it cannot tell whether a member has this key; try again")
+            }
             CommandError::NoServices => {
                 f.write_str("this API lists no services; ask an agent, or build it with ApiBuilder::services")
             }

@@ -13,7 +13,7 @@ use super::client::{Client, segment};
 use super::error::CommandError;
 use super::input;
 use super::members::summary;
-use super::output::{Output, complain};
+use super::output::{NOT_SYNCED, Output, complain};
 use super::table::{Table, number, text};
 use super::text::visible;
 use crate::mode::misspelt_drain;
@@ -41,6 +41,9 @@ pub(crate) async fn keys(node: Option<&str>, api: &ApiArgs) -> Result<(), Comman
         }
         None => {
             let (document, members) = client.get::<Members<Keys>>("/v1/state").await?;
+            if !members.synced && !api.json {
+                complain(&NOT_SYNCED);
+            }
             for member in &members.members {
                 add(&member.name, &member.state, &member.keys);
             }
@@ -60,6 +63,12 @@ pub(crate) async fn key(key: &str, api: &ApiArgs) -> Result<(), CommandError> {
     let path = format!("/v1/members?show={}", segment(key));
     let (_, members) = Client::new(api)?.get::<Members<u64>>(&path).await?;
     let holders = members.members.iter().filter_map(|member| Some((member, member.values.get(key)?)));
+    if !members.synced {
+        if holders.clone().next().is_none() {
+            return Err(CommandError::NotSynced);
+        }
+        complain(&NOT_SYNCED);
+    }
     let mut output = Output::new();
     if api.json {
         let values: BTreeMap<_, _> = holders.map(|(member, value)| (&member.name, value)).collect();

@@ -59,6 +59,60 @@ fn answers_say_whether_the_node_is_synced() {
 }
 
 #[test]
+fn agent_that_has_not_joined_denies_no_member_or_key() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let seed = silent.local_addr().unwrap().to_string();
+    let lonely = Agent::start("lonely", &["--transport", "tcp", "--seed", &seed, "--set", "role=web"]);
+    let first = Agent::start("first", &[]);
+
+    let requests = [("GET", "keys"), ("GET", "keys/role"), ("POST", "send"), ("POST", "forget")];
+    for (method, path) in requests.map(|(method, end)| (method, format!("/v1/nodes/db/{end}"))) {
+        lonely.call(method, &path, b"").is_problem(503, "not-ready", "try again");
+        first.call(method, &path, b"").is_problem(404, "unknown-node", "db");
+    }
+    lonely.run(&["key", "zone"]).failed(1, &["not synced"]);
+    lonely.run(&["broadcast", "hello"]).failed(1, &["503 not-ready"]);
+    assert!(lonely.run(&["keys"]).err.contains("not synced"));
+    assert_eq!(first.call("POST", "/v1/broadcast", b"hello").status, 202);
+    assert_eq!(first.run(&["key", "zone"]).code, Some(0));
+
+    // It knows its own keys.
+    assert!(lonely.run(&["key", "role"]).out.contains("web"));
+    assert_eq!(lonely.get("/v1/nodes/lonely/keys")["role"]["value"], "web");
+    lonely.call("GET", "/v1/nodes/lonely/keys/zone", b"").is_problem(404, "unknown-key", "zone");
+}
+
+#[test]
+fn keys_that_a_limit_keeps_out_are_not_denied() {
+    let folder = tempfile::tempdir().unwrap();
+    let settings = folder.path().join("agent.toml");
+    std::fs::write(&settings, "[limits]\nmax_keys_per_node = 8\n").unwrap();
+    let small = Agent::start("small", &["--config", settings.to_str().unwrap()]);
+    let large = Agent::joining("large", &small, &["--set", "role=web"]);
+    let status = |key: &str| small.call("GET", &format!("/v1/nodes/large/keys/{key}"), b"").status;
+    eventually("the first keys", || (status("role") == 200 && status("k19") == 404).then_some(()));
+
+    (0..20).for_each(|number| _ = large.set(&format!("k{number}"), "v"));
+    eventually("the limit", || (status("k19") == 503).then_some(()));
+    small.call("GET", "/v1/nodes/large/keys", b"").is_problem(503, "not-ready", "max_keys_per_node");
+    assert_eq!(status("role"), 200);
+}
+
+#[test]
+fn broadcast_that_can_reach_no_member_is_refused() {
+    let one = Agent::start("one", &[]);
+    let two = Agent::joining("two", &one, &[]);
+    one.waits_for("two", "live");
+    assert_eq!(one.call("POST", "/v1/broadcast", b"hello").status, 202);
+
+    two.process.signal(Signal::KILL);
+    one.waits_for("two", "dead");
+    one.call("POST", "/v1/broadcast", b"hello").is_problem(503, "not-ready", "forget");
+    assert_eq!(one.call("POST", "/v1/nodes/two/forget", b"").status, 200);
+    assert_eq!(one.call("POST", "/v1/broadcast", b"hello").status, 202);
+}
+
+#[test]
 fn filters_can_name_keys_with_an_exclamation_mark() {
     let a = Agent::start("a", &["--set", "!x=1", "--set", "y!=2", "--set", "x=1", "--set", "y=2"]);
     let listed = |words: &[&str]| {

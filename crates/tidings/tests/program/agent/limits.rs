@@ -233,6 +233,36 @@ fn concurrent_reads_of_large_state_use_little_memory() {
     assert_eq!(head(&mut after).0, 200, "the slots should be free again");
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "runs alone"]
+fn stalled_readers_of_any_route_take_bounded_memory() {
+    let agent = Agent::start("one", &[]);
+    let keys = Vec::from_iter((0..100).map(|number| format!("k{number}")));
+    for key in &keys {
+        agent.set(key, &"x".repeat(60_000));
+    }
+    agent.set("target", "127.0.0.1:80");
+    let show = format!("show={}", keys.join("&show="));
+    let paths =
+        ["/v1/keys", "/v1/nodes/one/keys", &format!("/v1/members?{show}"), &format!("/v1/prometheus/target?{show}")];
+
+    let before = memory_kb(&agent);
+    let request = |path: &&str| agent.send(&format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n"));
+    let mut callers = Vec::from_iter(paths.iter().cycle().take(60).map(request));
+    let statuses = Vec::from_iter(callers.iter_mut().map(|caller| head(caller).0));
+    assert!(statuses.iter().all(|status| [200, 503].contains(status)), "{statuses:?}");
+    let grown = memory_kb(&agent).saturating_sub(before);
+    assert!(grown < 32_000, "{grown} kB for 60 readers that read nothing");
+
+    // They keep nobody from a small answer, and free their slots when they hang up.
+    assert_eq!(agent.call("GET", "/v1/members", b"").status, 200);
+    drop(callers);
+    for path in paths {
+        assert!(agent.get(path).to_string().len() > 6_000_000, "{path}");
+    }
+}
+
 /// Returns a launcher that limits the agent to `count` open files. It uses one worker thread, so that connections
 /// waiting to be closed stay open as long as possible.
 #[cfg(target_os = "linux")]

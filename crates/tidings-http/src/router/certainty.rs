@@ -1,0 +1,51 @@
+//! Tells what a node does not know yet from what does not exist.
+
+use axum::http::StatusCode;
+use tidings_driver::internal::lacking_first_keys;
+use tidings_tokio::Member;
+
+use super::api::ClusterApi;
+use super::problem::Problem;
+
+impl ClusterApi {
+    pub(super) fn member(&self, name: &str) -> Result<Member, Problem> {
+        // Ask first, or the member could arrive between the two looks.
+        let absence = self.absence_of(name);
+        self.cluster.member(name).ok_or(absence)
+    }
+
+    /// Returns the answer for a member that this node does not list.
+    pub(super) fn absence_of(&self, name: &str) -> Problem {
+        if self.cluster.is_synced() { Problem::unknown_node(name) } else { Problem::not_synced() }
+    }
+
+    /// Fails if this node knows that its copy of a member's keys is incomplete. Call it before reading the copy.
+    pub(super) fn require_all_keys(&self, name: &str) -> Result<(), Problem> {
+        if name == self.cluster.name() {
+            return Ok(());
+        }
+        let detail = if let Some(kept_out) = self.cluster.kept_out().into_iter().find(|it| it.owner.name() == name) {
+            format!("the {kept_out}, so some are missing here; raise that limit, or ask the member itself")
+        } else if !self.cluster.is_synced() {
+            return Err(Problem::not_synced());
+        } else if lacking_first_keys(&self.cluster).contains(name) {
+            format!("the key-values with which {name:?} has started have not all arrived; try again")
+        } else {
+            return Ok(());
+        };
+        Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail))
+    }
+
+    /// Fails if this node has yet to join its cluster, or has lost all other members.
+    pub(super) fn require_audience(&self) -> Result<(), Problem> {
+        if !self.cluster.is_synced() {
+            return Err(Problem::not_synced());
+        }
+        if self.cluster.live_nodes().len() > 1 || self.cluster.dead_nodes().is_empty() {
+            return Ok(());
+        }
+        let detail = "this node lists all other members as dead, so none would get the broadcast; try again when one \
+                      is back, or forget those that are gone";
+        Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail))
+    }
+}

@@ -163,6 +163,10 @@ impl Messages {
         self.inbox.pop()
     }
 
+    pub(crate) fn refuse_direct(&mut self, is_on: bool) {
+        self.inbox.refuses_direct = is_on;
+    }
+
     /// Returns whether the next message in the inbox is the shared map's.
     pub(crate) fn has_map_message(&self) -> bool {
         self.inbox.has_map_message()

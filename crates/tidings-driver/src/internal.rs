@@ -17,7 +17,9 @@ pub use crate::runtime::blocking::pooled;
 pub use crate::builder::advertise::Advertise;
 pub use crate::builder::map::withhold_shared_map;
 pub use crate::builder::start::check_addresses;
-pub use crate::cluster::internal::{dismiss, may_have_outdated_key, notices, publish_agent_report, tcp_failure};
+pub use crate::cluster::internal::{
+    dismiss, may_have_outdated_key, notices, publish_agent_report, refuse_direct_messages, tcp_failure,
+};
 #[cfg(feature = "tls-no-provider")]
 pub use crate::encryption::tls::pem::certificates_in;
 pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file};

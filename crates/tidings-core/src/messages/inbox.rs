@@ -22,6 +22,8 @@ pub(super) struct Inbox {
     bytes: usize,
     #[cfg_attr(feature = "record", serde(with = "crate::basics::pairs"))]
     bytes_by_sender: LiteMap<NodeId, usize>,
+    /// Whether the reader has no room for the application's direct messages.
+    pub(super) refuses_direct: bool,
 }
 
 fn bytes_of(message: &Message) -> usize {
@@ -42,6 +44,9 @@ impl Inbox {
     pub(super) fn has_room_for(&self, message: &Message, limits: &Limits) -> bool {
         let added = bytes_of(message);
         let for_map = is_for_map(message);
+        if self.refuses_direct && message.kind == MessageKind::Direct && !for_map {
+            return false;
+        }
         let is_only = if for_map { !self.has_map_message() } else { self.queue.back().is_none_or(is_for_map) };
 
         let max = max_bytes(for_map, limits);

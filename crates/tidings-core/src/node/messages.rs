@@ -101,6 +101,13 @@ impl Node {
         Some(message.map_deadline(|until| self.caller_clock.caller_time(until)))
     }
 
+    /// While `is_on`, refuses direct messages as a full inbox does. Broadcasts, queries, answers and the shared map's
+    /// messages still arrive. This is for a reader that queues direct messages itself.
+    #[doc(hidden)]
+    pub fn refuse_direct_messages(&mut self, now: Instant, is_on: bool) {
+        self.input(now, |node, _| node.knowledge.messages.refuse_direct(is_on));
+    }
+
     /// The number of messages that wait for [`receive`](Node::receive).
     #[must_use]
     pub fn unread_messages(&self) -> usize {

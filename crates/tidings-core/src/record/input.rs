@@ -233,6 +233,11 @@ pub enum Input<'a> {
         /// Whether the node there accepts the key.
         accepts: bool,
     },
+    /// The reader of the inbox has run out of room for direct messages, or has room again.
+    RefuseDirectMessages {
+        /// Whether they are refused from now on.
+        is_on: bool,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -269,6 +274,7 @@ impl Input<'_> {
             Input::Query { body, timeout } => Answer::from(&node.query(now, body, *timeout)),
             Input::Answer { query, body } => Answer::from(&node.answer(now, query, body)),
             Input::Receive => Answer::from(&node.receive(now)),
+            Input::RefuseDirectMessages { is_on } => Answer::from(&node.refuse_direct_messages(now, *is_on)),
             Input::EndQuery { query } => Answer::from(&node.end_query(now, *query)),
             Input::SetMaxDatagramBytes { bytes } => Answer::from(&node.set_max_datagram_bytes(now, *bytes)),
             Input::Datagram { from, datagram } => Answer::from(&node.handle_datagram(now, *from, datagram)),
@@ -333,6 +339,7 @@ impl Input<'_> {
             Input::Query { body, timeout } => write!(f, "ask all with {} bytes, for {timeout:?}", body.len()),
             Input::Answer { query, body } => write!(f, "answer {} with {} bytes", query.from, body.len()),
             Input::Receive => f.write_str("take a message out of the inbox"),
+            Input::RefuseDirectMessages { is_on } => write!(f, "refuse direct messages: {is_on}"),
             Input::SetMaxDatagramBytes { bytes } => write!(f, "use datagrams of up to {bytes} bytes"),
             Input::Datagram { from, datagram } => write!(f, "a datagram of {} bytes comes from {from}", datagram.len()),
             Input::DetectRefusals { is_on } => write!(f, "detect refusals: {is_on}"),

@@ -181,6 +181,12 @@ impl Recorder {
         self.step(now, || Input::Receive, |node| node.receive(now))
     }
 
+    /// Records and makes the node's call of the same name.
+    #[doc(hidden)]
+    pub fn refuse_direct_messages(&mut self, now: Instant, is_on: bool) {
+        self.step(now, || Input::RefuseDirectMessages { is_on }, |node| node.refuse_direct_messages(now, is_on));
+    }
+
     /// See [`Node::republish`].
     pub fn republish(&mut self, now: Instant) -> usize {
         self.step(now, || Input::Republish, |node| node.republish(now))

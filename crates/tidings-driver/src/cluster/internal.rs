@@ -70,3 +70,8 @@ pub fn indexed_group<'a, R>(
 pub fn publish_agent_report<R>(cluster: &Cluster<R>, report: &str) -> Result<u64, WriteError> {
     cluster.unless_stopped(|node, now| node.publish_agent_report(now, report))
 }
+
+/// While `is_on`, senders of direct messages are told that the inbox is full. Other messages still arrive.
+pub fn refuse_direct_messages<R>(cluster: &Cluster<R>, is_on: bool) {
+    cluster.shared().with_node(|node, now| node.refuse_direct_messages(now, is_on));
+}

@@ -1,28 +1,27 @@
 //! Takes the node's messages, and keeps the latest ones for any number of listeners, which read at their own pace.
 
-use std::collections::VecDeque;
+mod ring;
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use base64ct::{Base64, Encoding};
+use futures_lite::future::or;
 use serde_json::{Value, json};
 use tidings_driver::AnyCluster;
+use tidings_driver::internal::refuse_direct_messages;
 use tidings_services::internal::{now_ms, seconds};
-use tidings_tokio::{Message, MessageError, MessageKind};
-use tokio::sync::{mpsc, watch};
+use tidings_tokio::{MessageError, MessageKind};
+use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
+pub(super) use self::ring::{Asker, Kind};
+use self::ring::{Entry, Ring};
 use super::events::ALIVE_EVERY;
 use super::problem::Problem;
-
-/// Maximum number of messages that are kept.
-const MAX_MESSAGES: usize = 4_096;
-/// Maximum total size of their bodies.
-const MAX_BYTES: usize = 16 << 20;
 
 /// The node's latest messages. Dropping it stops taking them, and releases the node.
 pub(crate) struct Inbox {
@@ -36,65 +35,15 @@ struct Log {
     ring: Mutex<Ring>,
     /// Wakes the listeners when a message is added or the log ends.
     news: watch::Sender<()>,
-}
-
-#[derive(Default)]
-struct Ring {
-    /// The messages with the sequence numbers from `dropped + 1` on.
-    entries: VecDeque<Entry>,
-    dropped: u64,
-    bytes: usize,
-    query_listeners: usize,
-    has_ended: bool,
-}
-
-struct Entry {
-    from: String,
-    body: Bytes,
-    at_ms: u64,
-    kind: Kind,
-}
-
-pub(super) enum Kind {
-    Broadcast,
-    /// Its sender was told that it arrived, so it waits for a listener until one has read it.
-    Direct {
-        is_read: bool,
-    },
-    /// `asker` is `None` once the query is answered.
-    Query {
-        until: Instant,
-        asker: Option<Asker>,
-    },
-}
-
-/// Where the answer to a query goes.
-pub(super) enum Asker {
-    Member(Message),
-    ThisNode(mpsc::Sender<Bytes>),
-}
-
-impl Kind {
-    pub(super) const NAMES: [&str; 3] = ["broadcast", "direct", "query"];
-
-    pub(super) fn query(time_left: Duration, asker: Asker) -> Kind {
-        Kind::Query { until: Instant::now() + time_left, asker: Some(asker) }
-    }
-
-    fn name(&self) -> &'static str {
-        match self {
-            Kind::Broadcast => "broadcast",
-            Kind::Direct { .. } => "direct",
-            Kind::Query { .. } => "query",
-        }
-    }
+    /// Wakes the task that takes the node's messages when a direct one has been read.
+    room: Notify,
 }
 
 impl Inbox {
     /// Spawns the task that takes the node's messages.
     pub(crate) fn start(cluster: &AnyCluster) -> Inbox {
-        let log =
-            Arc::new(Log { run: cluster.run().to_string(), ring: Mutex::default(), news: watch::Sender::new(()) });
+        let run = cluster.run().to_string();
+        let log = Arc::new(Log { run, ring: Mutex::default(), news: watch::Sender::new(()), room: Notify::new() });
         let task = tokio::spawn(receive(cluster.clone(), Arc::clone(&log))).abort_handle();
         Inbox { log, task }
     }
@@ -108,7 +57,13 @@ impl Inbox {
     }
 
     /// Returns a listener for the messages of these kinds that follow the id `seen`, or else for those from now on.
-    pub(super) fn listen(&self, seen: Option<&str>, kinds: Vec<&'static str>) -> Result<Listener, Problem> {
+    /// If it `confirms`, a direct message counts as read only once it is [answered](Inbox::answer).
+    pub(super) fn listen(
+        &self,
+        seen: Option<&str>,
+        kinds: Vec<&'static str>,
+        confirms: bool,
+    ) -> Result<Listener, Problem> {
         let seen = seen.map(parse_id).transpose()?;
         let mut ring = self.log.lock();
         let (start, greeting) = match seen {
@@ -121,15 +76,20 @@ impl Inbox {
         };
         ring.query_listeners += usize::from(kinds.contains(&"query"));
         let log = Arc::clone(&self.log);
-        Ok(Listener { news: log.news.subscribe(), log, kinds, start, passed: 0, greeting: Some(greeting) })
+        Ok(Listener { news: log.news.subscribe(), log, kinds, confirms, start, passed: 0, greeting: Some(greeting) })
     }
 
-    /// Answers the query with this id. After an error, it can be answered again.
+    /// Answers the query with this id. After an error, it can be answered again. An empty answer to a direct message
+    /// confirms that it is read.
     pub(super) fn answer(&self, cluster: &AnyCluster, id: &str, body: Bytes) -> Result<(), Problem> {
         let (run, sequence) = parse_id(id)?;
         let mut ring = self.log.lock();
-        let asker = match ring.get(sequence) {
-            Some(Entry { kind: Kind::Query { asker, .. }, .. }) if run == self.log.run => asker,
+        let asker = match ring.get(sequence).filter(|_| run == self.log.run).map(|entry| &mut entry.kind) {
+            Some(Kind::Query { asker, .. }) => asker,
+            Some(Kind::Direct { .. }) if body.is_empty() => {
+                self.log.mark_read(&mut ring, sequence);
+                return Ok(());
+            }
             _ => return Err(MessageError::NotAsked.into()),
         };
         match asker {
@@ -149,11 +109,37 @@ impl Drop for Inbox {
     fn drop(&mut self) {
         self.task.abort();
         self.log.end();
+        let unread = self.log.lock().unread();
+        if unread > 0 {
+            warn!(unread, "stopping with direct messages that no listener has read, and that are now lost");
+        }
     }
 }
 
+/// Moves the node's messages to the log. While that is full of unread direct messages, the node refuses further ones.
 async fn receive(cluster: AnyCluster, log: Arc<Log>) {
-    while let Some(mut message) = cluster.receive().await {
+    let mut is_refusing = false;
+    let mut has_warned = false;
+    loop {
+        let (is_full, unread) = {
+            let ring = log.lock();
+            (ring.is_full(), ring.unread())
+        };
+        if is_full != is_refusing {
+            is_refusing = is_full;
+            refuse_direct_messages(&cluster, is_full);
+        }
+        if is_full && !has_warned {
+            warn!(unread, "refusing direct messages until those that wait are read; run 'tidings listen'");
+        }
+        has_warned = is_full || (has_warned && unread > 0);
+
+        let has_room = async {
+            log.room.notified().await;
+            None
+        };
+        let Some(received) = or(async { Some(cluster.receive().await) }, has_room).await else { continue };
+        let Some(mut message) = received else { break };
         // A slice would keep its whole packet in memory.
         message.body = Bytes::copy_from_slice(&message.body);
         let kind = match message.kind {
@@ -187,6 +173,12 @@ impl Log {
         self.news.send_replace(());
     }
 
+    fn mark_read(&self, ring: &mut Ring, sequence: u64) {
+        if ring.mark_read(sequence) {
+            self.room.notify_one();
+        }
+    }
+
     fn end(&self) {
         self.lock().has_ended = true;
         self.news.send_replace(());
@@ -209,36 +201,13 @@ impl Log {
     }
 }
 
-impl Ring {
-    fn newest(&self) -> u64 {
-        self.dropped + self.entries.len() as u64
-    }
-
-    fn get(&mut self, sequence: u64) -> Option<&mut Entry> {
-        let index = sequence.checked_sub(self.dropped + 1)?;
-        self.entries.get_mut(usize::try_from(index).ok()?)
-    }
-
-    fn push(&mut self, entry: Entry) {
-        self.bytes += entry.body.len();
-        self.entries.push_back(entry);
-        while (self.entries.len() > MAX_MESSAGES || self.bytes > MAX_BYTES)
-            && let Some(oldest) = self.entries.pop_front()
-        {
-            self.bytes -= oldest.body.len();
-            self.dropped += 1;
-            if let Kind::Direct { is_read: false } = oldest.kind {
-                warn!(from = oldest.from, "dropped a message that nobody has read; run 'tidings listen'");
-            }
-        }
-    }
-}
-
 /// One stream's position among the messages. It does not keep the node alive.
 pub(super) struct Listener {
     log: Arc<Log>,
     news: watch::Receiver<()>,
     kinds: Vec<&'static str>,
+    /// Whether the client confirms each direct message when it handles it. What it has only queued stays unread.
+    confirms: bool,
     /// Of the messages up to this sequence number, the listener gets only the direct ones that nobody has read.
     start: u64,
     /// The sequence number of the last message that was sent or skipped.
@@ -273,18 +242,24 @@ impl Listener {
 
     fn read(&mut self) -> Option<Bytes> {
         let mut ring = self.log.lock();
-        let missed = ring.dropped.saturating_sub(self.position());
-        self.passed = self.passed.max(ring.dropped);
-        if missed > 0 {
-            return Some(self.log.lagged(Some(missed), self.passed));
-        }
-        while let Some(entry) = ring.get(self.passed + 1) {
+        loop {
+            let gap_end = ring.gap_after(self.passed);
+            let missed = gap_end.saturating_sub(self.position());
+            self.passed = gap_end;
+            if missed > 0 {
+                return Some(self.log.lagged(Some(missed), self.passed));
+            }
+
+            let entry = ring.get(self.passed + 1)?;
             self.passed += 1;
             if self.wants(entry) {
-                return Some(self.deliver(entry));
+                let event = self.event(entry);
+                if !self.confirms {
+                    self.log.mark_read(&mut ring, self.passed);
+                }
+                return Some(event);
             }
         }
-        None
     }
 
     fn wants(&self, entry: &Entry) -> bool {
@@ -297,14 +272,14 @@ impl Listener {
         is_due && self.kinds.contains(&entry.kind.name())
     }
 
-    fn deliver(&self, entry: &mut Entry) -> Bytes {
+    fn event(&self, entry: &Entry) -> Bytes {
         let mut data = message_json(&entry.from, &entry.body);
         data["id"] = self.log.id(self.passed).into();
         data["kind"] = entry.kind.name().into();
         data["at_ms"] = entry.at_ms.into();
-        match &mut entry.kind {
-            Kind::Broadcast => {}
-            Kind::Direct { is_read } => *is_read = true,
+        match entry.kind {
+            Kind::Direct { is_read: false } if self.confirms => data["confirm"] = true.into(),
+            Kind::Broadcast | Kind::Direct { .. } => {}
             Kind::Query { until, .. } => {
                 data["answer_within"] = seconds(until.saturating_duration_since(Instant::now())).into();
             }

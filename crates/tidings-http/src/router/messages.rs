@@ -132,7 +132,9 @@ pub(super) async fn listen(
         Some(list) => list.split(',').map(kind_name).collect::<Result<_, _>>()?,
         None => Kind::NAMES.to_vec(),
     };
-    let listener = inbox(&api)?.listen(last_seen(&headers, after.as_deref()), kinds)?;
+    let preferences = headers.get_all("prefer").into_iter().filter_map(|list| list.to_str().ok());
+    let confirms = preferences.flat_map(|list| list.split(',')).any(|word| word.trim().eq_ignore_ascii_case("confirm"));
+    let listener = inbox(&api)?.listen(last_seen(&headers, after.as_deref()), kinds, confirms)?;
     let open = OpenStream::take(&api)?;
     Ok(event_stream(stream::unfold((listener, open), |(mut listener, open)| async {
         Some((listener.next().await?, (listener, open)))

@@ -126,9 +126,17 @@ impl Client {
         with_flags(advice, "", self.api_flag().as_deref(), self.token_file())
     }
 
-    /// Opens the event stream at `path`, resuming after `last_id`.
-    pub(crate) async fn events(&self, path: &str, last_id: &str) -> Result<Response<Incoming>, CommandError> {
-        let request = self.request(Method::GET, path);
+    /// Opens the event stream at `path`, resuming after `last_id`. An agent ignores a `preference` that it does not know.
+    pub(crate) async fn events(
+        &self,
+        path: &str,
+        last_id: &str,
+        preference: Option<&str>,
+    ) -> Result<Response<Incoming>, CommandError> {
+        let mut request = self.request(Method::GET, path);
+        if let Some(preference) = preference {
+            request = request.header("Prefer", preference);
+        }
         let request = request.header(ACCEPT, "text/event-stream").header("Last-Event-ID", last_id);
         let (response, _) = self.send(request, Bytes::new()).await?;
         if !has_type(&response, "text/event-stream") {

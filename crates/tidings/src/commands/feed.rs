@@ -19,6 +19,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Feed<'a> {
     client: &'a Client,
     path: String,
+    /// The value of the header `Prefer`.
+    preference: Option<&'static str>,
     /// The id to resume from: that of the last event read, or of the start of the stream.
     last_id: String,
     stream: Option<(Response<Incoming>, Parser)>,
@@ -33,12 +35,16 @@ pub(crate) enum Item {
 
 impl<'a> Feed<'a> {
     pub(crate) fn new(client: &'a Client, path: String) -> Feed<'a> {
-        Feed { client, path, last_id: String::new(), stream: None, events: VecDeque::new() }
+        Feed { client, path, preference: None, last_id: String::new(), stream: None, events: VecDeque::new() }
+    }
+
+    pub(crate) fn preferring(self, preference: &'static str) -> Feed<'a> {
+        Feed { preference: Some(preference), ..self }
     }
 
     /// Tries once to open the stream. Without this call, [`next`](Feed::next) waits for the agent to start.
     pub(crate) async fn connect(&mut self) -> Result<(), CommandError> {
-        self.stream = Some((self.client.events(&self.path, &self.last_id).await?, Parser::default()));
+        self.stream = Some((self.client.events(&self.path, &self.last_id, self.preference).await?, Parser::default()));
         Ok(())
     }
 

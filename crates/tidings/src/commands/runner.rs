@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStdin, ChildStdout};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -32,6 +32,26 @@ pub(crate) struct Runner<'a> {
     kill_after: Option<Duration>,
     /// Locked while the command runs.
     turn: Mutex<()>,
+}
+
+/// The right to run the command.
+pub(crate) struct Turn<'a> {
+    runner: &'a Runner<'a>,
+    _locked: MutexGuard<'a, ()>,
+}
+
+impl Turn<'_> {
+    /// Runs the command to its end.
+    pub(crate) async fn run(&self, job: Job) -> Outcome {
+        let runner = self.runner;
+        match runner.spawn(&job) {
+            Ok(process) => match runner.complete(process, job.input).await {
+                Ok(output) => Outcome::Succeeded(output),
+                Err(problem) => Outcome::Failed(format!("{} failed ({problem})", runner.program.display())),
+            },
+            Err(source) => Outcome::Failed(runner.not_run(source).to_string()),
+        }
+    }
 }
 
 /// The input of one run.
@@ -93,20 +113,12 @@ impl<'a> Runner<'a> {
 
     /// Runs the command to its end.
     pub(crate) async fn run(&self, job: Job) -> Outcome {
-        self.run_then(job, async |outcome| outcome).await
+        self.take_turn().await.run(job).await
     }
 
-    /// Runs the command, and then `finish`. A first signal waits for both.
-    pub(crate) async fn run_then<T>(&self, job: Job, finish: impl AsyncFnOnce(Outcome) -> T) -> T {
-        let _turn = self.turn.lock().await;
-        let outcome = match self.spawn(&job) {
-            Ok(process) => match self.complete(process, job.input).await {
-                Ok(output) => Outcome::Succeeded(output),
-                Err(problem) => Outcome::Failed(format!("{} failed ({problem})", self.program.display())),
-            },
-            Err(source) => Outcome::Failed(self.not_run(source).to_string()),
-        };
-        finish(outcome).await
+    /// Waits until the command may run. A first signal waits for all that the caller does before it drops the turn.
+    pub(crate) async fn take_turn(&self) -> Turn<'_> {
+        Turn { runner: self, _locked: self.turn.lock().await }
     }
 
     fn spawn(&self, job: &Job) -> io::Result<Process> {

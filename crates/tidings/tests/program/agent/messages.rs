@@ -129,17 +129,63 @@ fn direct_message_waits_for_one_listener_and_a_stream_resumes() {
     }
 }
 
+/// Sends long direct messages to the agent `a` until it refuses one. Returns how many it has confirmed.
+fn fill(sender: &Agent) -> usize {
+    let send = |number| sender.call("POST", "/v1/nodes/a/send", format!("{number:<60000}").as_bytes());
+    let refused = (0..400).map(send).enumerate().find(|(_, answer)| answer.status != 200);
+    let (confirmed, answer) = refused.expect("a full agent refuses");
+    answer.is_problem(429, "inbox-full", "");
+    confirmed
+}
+
 #[test]
-fn listener_that_fell_behind_learns_how_many_it_missed() {
+fn full_agent_refuses_direct_messages_and_drops_none() {
     let agent = Agent::start("a", &[]);
     let start = stream(&agent, "?kind=query").frame().unwrap().id.unwrap();
-    // 279 of these fit in 16 MiB.
-    for _ in 0..282 {
-        assert_eq!(agent.call("POST", "/v1/nodes/a/send", &[b'x'; 60_000]).status, 200);
+    command(&agent, &["broadcast", "pushed out"]);
+    let confirmed = fill(&agent);
+    // 280 of them reach 16 MiB.
+    assert!(confirmed >= 280, "{confirmed}");
+    agent.process.logs("refusing direct messages");
+
+    let other = Agent::joining("b", &agent, &[]);
+    let mut broadcasts = stream(&agent, "?kind=broadcast");
+    other.waits_for("a", "live");
+    agent.waits_for("b", "live");
+    command(&other, &["broadcast", "still heard"]);
+    assert_eq!(next(&mut broadcasts).data["body"], "still heard");
+
+    let mut resumed = stream(&agent, &format!("?kind=direct&after={start}"));
+    assert_eq!(next(&mut resumed).data, json!({"missed": 1}));
+    for number in 0..confirmed {
+        assert_eq!(next(&mut resumed).data["body"].as_str().unwrap().trim_end(), number.to_string());
     }
-    let resume = format!("?kind=query&after={start}");
-    eventually("gap", || (next(&mut stream(&agent, &resume)).data == json!({"missed": 3})).then_some(()));
-    agent.process.logs("dropped a message that nobody has read");
+    command(&other, &["send", "a", "accepted again"]);
+    assert_eq!(next(&mut resumed).data["body"], "accepted again");
+}
+
+#[test]
+fn next_listener_gets_the_direct_messages_that_a_stopped_one_has_not_handled() {
+    // The command signals its listener.
+    for signal in ["TERM", "KILL"] {
+        let agent = Agent::start("a", &[]);
+        (1..=5).for_each(|number| _ = command(&agent, &["send", "a", &number.to_string()]));
+        let script = format!("cat; echo; kill -{signal} $PPID; sleep 1");
+        let mut first = Running::start(&["listen", "--api", &agent.http(), "--", "sh", "-c", &script]);
+        let handled = first.wait().1;
+        assert_eq!(handled[0], "1");
+
+        command(&agent, &["send", "a", "6"]);
+        let mut second = Running::start(&["listen", "--api", &agent.http(), "--", "sh", "-c", "cat; echo"]);
+        for number in handled.len() + 1..=6 {
+            assert_eq!(second.next_line(), number.to_string(), "after SIG{signal}");
+        }
+        drop(second);
+
+        command(&agent, &["send", "a", "7"]);
+        let mut third = Running::start(&["listen", "--api", &agent.http()]);
+        assert!(third.next_line().ends_with("a: 7"), "no message is handled twice");
+    }
 }
 
 #[test]

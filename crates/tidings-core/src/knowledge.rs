@@ -206,7 +206,7 @@ impl Knowledge {
     }
 
     /// Returns the highest version of this node that `REPLICAS` live members hold, or all of them if there are fewer.
-    /// With no live member, that is its latest. See [`Node::replicated_version`](crate::Node::replicated_version).
+    /// With no live member, that is its latest.
     pub(crate) fn replicated_version(&self) -> u64 {
         let mut held = self.confirmation.live_holders(&self.members).map(|(Complete(version), _)| version);
         match self.members.with_liveness(Liveness::Live).take(REPLICAS).count().checked_sub(1) {

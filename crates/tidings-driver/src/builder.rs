@@ -371,7 +371,7 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Limits how long [`Cluster::shutdown`] waits for open exchanges and hooks. Default: 5 s. A node that records its
+    /// Limits how long [`Cluster::shutdown`] waits for pending writes, exchanges and hooks. Default: 5 s. A node that records its
     /// inputs cancels exchanges after four fifths of that time, and uses the rest to complete the file.
     pub fn shutdown_timeout(mut self, timeout: Duration) -> Self {
         self.timeouts.shutdown = timeout;

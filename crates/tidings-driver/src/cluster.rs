@@ -31,6 +31,7 @@ use crate::convert;
 use crate::convert::{IntoAddress, IntoAddresses};
 use crate::encryption::Encryption;
 use crate::events::watch::Watch;
+use crate::gossip::hand_over::warn_of_unconfirmed_writes;
 use crate::group::Group;
 use crate::group::selector::Selector;
 use crate::group::task::Groups;
@@ -51,8 +52,9 @@ pub use write::WriteError;
 
 /// A handle to a running member of a cluster.
 ///
-/// Clones refer to the same node. Dropping the last one stops the node and frees its port, without notice to its
-/// peers, which detect a death some seconds later. Call [`leave`](Cluster::leave) to leave gracefully.
+/// Clones refer to the same node. Dropping the last one is like a crash: it stops the node and frees its port at once,
+/// and peers detect a death some seconds later. Writes that no peer has yet are lost, and the node logs their keys. Call
+/// [`leave`](Cluster::leave) to leave gracefully.
 ///
 /// Async methods wait. All others work on the node's memory, not on the network, and return at once.
 ///
@@ -100,11 +102,13 @@ impl Drop for Departure<'_> {
 impl Drop for Handle {
     fn drop(&mut self) {
         if !self.shared.lifecycle.stopping.is_raised() {
+            warn_of_unconfirmed_writes(&self.shared, "await leave() or shutdown() before dropping the last handle");
+        }
+        if !self.shared.lifecycle.closing.is_raised() {
             self.groups.abandon();
         }
         self.shared.lifecycle.orphaned.raise();
-        self.shared.lifecycle.stopping.raise();
-        self.shared.lifecycle.cancelled.raise();
+        self.shared.lifecycle.abort();
         self.port.free();
     }
 }
@@ -492,23 +496,27 @@ impl<R> Cluster<R> {
         LeaveReport { notified: farewell.map_or(0, |farewell| farewell.notified), timed_out, shutdown }
     }
 
-    /// Stops the node. It opens no new exchanges, finishes the open ones, and delivers the remaining events to the
-    /// builder's hooks, all within the builder's `shutdown_timeout`. The port is free when this returns. Further
-    /// calls wait for the same shutdown.
+    /// Stops the node without a farewell, so peers declare it dead some seconds later.
+    ///
+    /// From this call on, the node rejects writes. If another member is live, the node first hands its pending writes
+    /// over, for at most a second; [`ShutdownReport::handed_over`] says whether it did. It then finishes the open
+    /// exchanges, and delivers the remaining events to the builder's hooks. All this takes at most the builder's
+    /// `shutdown_timeout`, and goes on if you drop the future. The port is free when this returns. Further calls wait
+    /// for the same shutdown.
     ///
     /// It does not wait for subscriptions. Their remaining events can still be read, after which the streams end. If
     /// a task of yours reads them, wait for that task to finish.
     pub async fn shutdown(&self) -> ShutdownReport {
         let shared = self.shared();
-        shared.lifecycle.stopping.raise();
+        shared.lifecycle.closing.raise();
         shared.lifecycle.stopped.wait().await;
         shared.lifecycle.report.get().copied().unwrap_or_default()
     }
 
-    /// Returns whether the node is gossiping. `false` as soon as a shutdown begins.
+    /// Returns whether the node is running. `false` as soon as a shutdown begins.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        !self.shared().lifecycle.stopping.is_raised()
+        !self.shared().lifecycle.closing.is_raised()
     }
 }
 

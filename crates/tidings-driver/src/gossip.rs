@@ -1,8 +1,10 @@
 //! The node's own task: the gossip loop, the accept loop, and their shutdown.
 
 pub(crate) mod datagrams;
+pub(crate) mod hand_over;
 pub(crate) mod udp_port;
 
+use std::convert::Infallible;
 use std::future::{self, Future};
 use std::io;
 use std::sync::Arc;
@@ -15,6 +17,8 @@ use tracing::{debug, error, info};
 
 use crate::exchange;
 use crate::gossip::datagrams::Carrier;
+use crate::gossip::hand_over::{HAND_OVER_TIMEOUT, hand_over};
+use crate::map::SharedMap;
 use crate::network::erased::AnyListener;
 use crate::node::busy::BusyLog;
 use crate::node::congestion::CongestionLog;
@@ -46,23 +50,39 @@ const MAX_IMMEDIATE_RETRIES: u32 = 32;
 pub(crate) fn run<R: Runtime>(
     shared: Arc<Shared>,
     port: Arc<Port>,
+    map: Option<SharedMap>,
     upkeep: impl Future<Output = ()> + Send,
 ) -> impl Future<Output = ()> + Send {
     let stopped = StoppedOnDrop { shared: Arc::clone(&shared), port: Arc::clone(&port) };
     async move {
         let _stopped = stopped;
-        or(run_to_the_end::<R>(&shared, &port), or(flush_recording::<R>(&shared), upkeep)).await;
+        or(run_to_the_end::<R>(&shared, &port, map.as_ref()), or(flush_recording::<R>(&shared), upkeep)).await;
     }
 }
 
-async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
+async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port, map: Option<&SharedMap>) {
     info!(listening = %shared.local_addr, "node started");
-    zip(or(shared.lifecycle.stopping.wait(), gossip_loop::<R>(shared, port)), port.accepting()).await;
+    let closing = async {
+        shared.lifecycle.closing.wait().await;
+        let began = R::now();
+        let hand_over_end = began + HAND_OVER_TIMEOUT.min(time_for_exchanges(shared));
+        let handed_over = hand_over::<R>(shared, map, hand_over_end).await;
+        shared.lifecycle.stopping.raise();
+        (began, hand_over_end, handed_over)
+    };
+    let gossiping = async { match gossip_loop::<R>(shared, port).await {} };
+    let ((began, hand_over_end, handed_over), ()) = zip(or(closing, gossiping), port.accepting()).await;
     shared.stop_sending();
 
-    let deadline = R::now() + shared.timeouts.shutdown;
-    let over = or(shared.lifecycle.exchanges.ended(), shared.lifecycle.cancelled.wait());
-    let finished = by::<R, _>(R::now() + time_for_exchanges(shared), or(over, gossip_loop::<R>(shared, port))).await;
+    let deadline = began + shared.timeouts.shutdown;
+    let exchanges_ended = async {
+        shared.lifecycle.earlier_exchanges.ended().await;
+        // The hand-over's own dials hang if this node is cut off, and must not prolong it.
+        by::<R, _>(hand_over_end, shared.lifecycle.exchanges.ended()).await;
+    };
+    let over = or(exchanges_ended, shared.lifecycle.cancelled.wait());
+    let gossiping = async { match gossip_loop::<R>(shared, port).await {} };
+    let finished = by::<R, _>(began + time_for_exchanges(shared), or(over, gossiping)).await;
     let exchanges_cancelled = shared.lifecycle.exchanges.count();
     if finished.is_none() {
         debug!(exchanges_cancelled, "exchanges did not finish in time");
@@ -79,7 +99,8 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     // Subscribers can still read buffered events after the bus closes. Wait for the hooks to handle theirs.
     shared.bus.close();
     by::<R, _>(deadline, or(shared.lifecycle.background.ended(), shared.lifecycle.orphaned.wait())).await;
-    let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.lifecycle.background.count() };
+    let tasks_unfinished = shared.lifecycle.background.count();
+    let report = ShutdownReport { handed_over, exchanges_cancelled, tasks_unfinished };
     let report = shared.lifecycle.report.get_or_init(|| report);
     info!(cut_off = report.exchanges_cancelled, unfinished = report.tasks_unfinished, "node stopped");
 }
@@ -114,7 +135,7 @@ async fn flush_recording<R: Runtime>(shared: &Shared) {
 ///
 /// After a stall, overdue timers are held until the loop has slept once without being woken. By then the runtime has
 /// polled its sockets, queued datagrams are answered, and exchanges have read their replies.
-async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
+async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) -> Infallible {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
     let mut congestion_log = CongestionLog::default();
@@ -234,8 +255,7 @@ impl Drop for StoppedOnDrop {
     fn drop(&mut self) {
         let StoppedOnDrop { shared, port } = self;
         port.free();
-        shared.lifecycle.stopping.raise();
-        shared.lifecycle.cancelled.raise();
+        shared.lifecycle.abort();
         shared.stop_sending();
         if let Some(recording) = &shared.recording {
             recording.end();

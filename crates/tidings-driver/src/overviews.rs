@@ -90,7 +90,7 @@ Only `key` is on by default.
 | diagnose a problem | [`stats`](#method.stats), [`seeds`](#method.seeds), [`recent_exchanges`](#method.recent_exchanges), [`reachable_ratio`](#method.reachable_ratio), [`conflicts`](#method.conflicts), [`held_members`](#method.held_members), [`busy_for`](#method.busy_for), [`throttled_for`](#method.throttled_for), [`congested_for`](#method.congested_for), [`phi`](#method.phi) |
 | store a handle without the runtime's type | [`to_any`](#method.to_any) |
 | attach your own state to the node | [`extension`](#method.extension) |
-| stop without telling anyone | [`shutdown`](#method.shutdown) |
+| stop without a farewell | [`shutdown`](#method.shutdown) |
 "
     };
     (builder) => {

@@ -153,7 +153,7 @@ pub struct HookStats {
     pub calls: u64,
     /// Calls that panicked.
     pub panics: u64,
-    /// Events that the hooks missed because they were too slow. Joins, leaves and deaths are still reported.
+    /// Events that the hooks skipped because they were too slow. The resulting members and keys are still reported.
     pub events_lost: u64,
 }
 

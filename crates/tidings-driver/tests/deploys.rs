@@ -101,11 +101,12 @@ fn message_does_not_reach_the_next_process_at_its_address() {
         let start = |name| Cluster::builder(name).listen("test:7000").seed("a:7000").start();
         let recipient = start("recipient").await.unwrap();
         Simulated::sleep(5 * SECOND).await;
-        recipient.shutdown().await;
+        let id = recipient.id();
+        drop(recipient);
         let other = start("other").await.unwrap();
         other.wait_until_synced(SECOND).await.unwrap();
-        assert!(sender.is_live(&recipient.id()));
-        sender.send(&recipient.id(), "take job 7").await.unwrap_err();
+        assert!(sender.is_live(&id));
+        sender.send(&id, "take job 7").await.unwrap_err();
         assert_eq!(Simulated::timeout(SECOND, other.receive()).await, None);
     });
 }

@@ -7,6 +7,7 @@ mod deletions;
 mod duplicates;
 mod ended;
 mod room;
+mod shutdown;
 mod subscribers;
 
 use std::cell::RefCell;

@@ -538,12 +538,10 @@ impl Running {
         self.later(py, leave, |py, report| Ok((report.notified, report.timed_out).into_pyobject(py)?.into_any()))
     }
 
+    /// Stops the node. Returns a future of whether another member has confirmed its writes.
     fn shutdown<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let shutdown = |cluster: Cluster| async move {
-            cluster.shutdown().await;
-            Ok(())
-        };
-        self.later(py, shutdown, none)
+        let shutdown = |cluster: Cluster| async move { Ok(cluster.shutdown().await) };
+        self.later(py, shutdown, |py, report| Ok(report.handed_over.into_pyobject(py)?.to_owned().into_any()))
     }
 
     /// Signals the node's threads to end, without waiting. Does nothing in a forked child.

@@ -1,6 +1,7 @@
 """Waiting for key-values, and hearing of all of them when they come at once."""
 
 import asyncio
+import threading
 import time
 from collections.abc import Iterator
 from datetime import timedelta
@@ -8,7 +9,7 @@ from typing import Any
 
 import pytest
 from conftest import PATIENCE, eventually, free_port, in_loop, until
-from tidings import Cluster, NodeId, SettingError, WaitError, blocking
+from tidings import Cluster, NodeId, SettingError, ShutdownReport, WaitError, blocking
 
 KEYS = [f"key-{number}" for number in range(2_000)]
 EVERY_KEY = sorted((name, key) for name in ("one", "two") for key in KEYS)
@@ -170,3 +171,86 @@ def test_kept_out_names_the_member_and_the_limit() -> None:
         large.set("long", "v" * 5_000)
         eventually(lambda: bool(small.kept_out()), "the report")
         assert [(kept.owner.name, kept.limit) for kept in small.kept_out()] == [("large", "limits.max_state_bytes")]
+
+
+class Mirror:
+    """A callback that copies keys. Its first call blocks until `resumed` is set."""
+
+    def __init__(self) -> None:
+        self.values: dict[tuple[NodeId, str], str] = {}
+        self.calls: list[tuple[str, str | None, str | None]] = []
+        self.has_wrong_old_value = False
+        self.resumed = threading.Event()
+
+    def __call__(self, node: NodeId, key: str, old: str | None, new: str | None) -> None:
+        self.calls.append((key, old, new))
+        if key == "app/stall":
+            self.resumed.wait(PATIENCE)
+        self.has_wrong_old_value |= self.values.pop((node, key), None) != old
+        if new is not None:
+            self.values[node, key] = new
+
+    def equals(self, node: Cluster | blocking.Cluster) -> bool:
+        members = node.snapshot().members
+        present = {(it.id, key): value for it in members for key, value in it.key_values().items() if "app/" in key}
+        return self.values == present
+
+
+def test_a_stalled_callback_gets_the_present_value_or_deletion_of_each_missed_key() -> None:
+    mirror, late = Mirror(), Mirror()
+    node = blocking.Cluster("one", preset="local", event_buffer=16)
+    node.on_key_change(mirror, "app/")
+    with node, blocking.Cluster("two", preset="local", seeds=[node.address]) as two:
+        two.write({"app/same": 0, "app/changed": 0, "app/deleted": 0})
+        eventually(lambda: len(mirror.values) == 3, "the first keys")
+        node.set("app/stall", 1)
+        eventually(lambda: len(mirror.calls) == 4, "the stall")
+
+        node.on_key_change(late, "app/new")
+        two.write({"app/changed": 1, "app/deleted": None, **{f"app/new{number}": number for number in range(100)}})
+        node.wait_for(lambda snapshot: all(len(it.key_values()) > 100 for it in snapshot.with_key("app/same")), PATIENCE)
+        for number in range(50):
+            node.set("other", number)
+        mirror.resumed.set()
+        eventually(lambda: mirror.equals(node) and len(late.values) == 100, "complete mirrors")
+
+        two.set("app/changed", 2)
+        eventually(lambda: mirror.calls[-1] == ("app/changed", "1", "2"), "a later change")
+    assert not mirror.has_wrong_old_value
+    assert len(mirror.calls) == len(set(mirror.calls)) == 107
+
+
+@in_loop
+async def test_a_blocked_event_loop_leaves_a_mirror_complete() -> None:
+    mirror = Mirror()
+    node = Cluster("one", preset="local", event_buffer=16)
+    node.on_key_change(mirror, "app/")
+    async with node:
+        for number in range(10):
+            node.set("app/counter", number)
+        await until(lambda: len(mirror.calls) == 10)
+        assert [new for _, _, new in mirror.calls] == [str(number) for number in range(10)]
+
+        node.delete("app/counter")
+        for number in range(100):
+            node.set(f"app/{number}", number)
+        await until(lambda: mirror.equals(node))
+    assert (len(mirror.calls), mirror.has_wrong_old_value) == (111, False)
+
+
+@in_loop
+async def test_shutdown_hands_over_the_last_write_if_a_member_is_live() -> None:
+    async with Cluster("one", preset="local") as one, Cluster("two", preset="local", seeds=[one.address]) as two:
+        await two.wait_for_members(2, PATIENCE)
+        two.set("last", "words")
+        is_confirmed = (await two.shutdown()).handed_over
+        member = one.member("two")
+        assert member is not None
+        assert member.get("last") == "words" or not is_confirmed
+        await until(lambda: any(it.get("last") == "words" for it in one.snapshot().members))
+
+
+def test_shutdown_of_a_lone_node_hands_nothing_over() -> None:
+    with blocking.Cluster("one", preset="local") as one:
+        one.set("last", "words")
+        assert one.shutdown() == ShutdownReport(handed_over=False)

@@ -67,6 +67,8 @@ pub mod internal {
     pub use crate::check::Violation;
     pub use crate::net::Detour;
     #[cfg(feature = "runtime")]
+    pub use crate::runtime::blocking::block_hooks_for;
+    #[cfg(feature = "runtime")]
     pub use crate::runtime::sim::set_balancer;
     pub use crate::text::parse_duration;
     pub use crate::world::host::{Middlebox, Refuser};

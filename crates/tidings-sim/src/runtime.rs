@@ -64,6 +64,7 @@
 //! the runtime can break this: threads, the system's clock and random source, maps with random state (`HashMap`), and
 //! TLS, whose keys rustls draws itself.
 
+pub(crate) mod blocking;
 mod engine;
 mod executor;
 mod faults;
@@ -216,7 +217,7 @@ impl Runtime for Simulated {
 
     fn spawn_blocking(task: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
         // The simulation has one thread, and blocking it takes no virtual time.
-        Simulated::spawn(task);
+        Simulated::spawn(blocking::run(task));
         Ok(())
     }
 

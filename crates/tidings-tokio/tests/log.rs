@@ -454,3 +454,44 @@ async fn node_without_udp_says_so_once_unless_it_was_told_to_use_tcp() {
         assert_eq!(lines.iter().filter(|line| line.contains("has no UDP")).count(), expected, "{lines:#?}");
     }
 }
+
+#[test]
+fn writes_that_no_peer_has_are_logged_when_the_node_stops() {
+    for (steps, expected) in [("drop", 1), ("cut shutdown", 1), ("wait drop", 0), ("shutdown", 0), ("leave", 0)] {
+        let (log, _guard) = collect_from(tracing::Level::WARN);
+        Sim::new(1).block_on(Duration::from_secs(60), async move {
+            let member = |name| runtime::Cluster::builder(name).shared_map(true);
+            let mut peer = Some(member("peer").start().await.unwrap());
+            let node = member("noted").seed(peer.as_ref().unwrap().local_addr()).start().await.unwrap();
+            node.set("confirmed", 1).unwrap();
+            Simulated::sleep(Duration::from_secs(5)).await;
+
+            node.set("pending\n", "secret").unwrap();
+            node.shared_map().unwrap().set("flag", "secret").unwrap();
+            for step in steps.split(' ') {
+                match step {
+                    "cut" => peer = None,
+                    "wait" => Simulated::sleep(Duration::from_secs(1)).await,
+                    "shutdown" => _ = node.shutdown().await,
+                    "leave" => _ = node.leave().await,
+                    _ => {}
+                }
+            }
+            drop((node, peer));
+        });
+
+        let lines = Vec::from_iter(log.lines().into_iter().filter(|line| line.contains("may be lost")));
+        assert_eq!(lines.len(), expected, "{steps}: {lines:#?}");
+        let keys = r#"writes of shared key "flag", "pending\n", so"#;
+        assert!(lines.iter().all(|line| line.contains(keys) && !line.contains("secret")), "{lines:#?}");
+    }
+}
+
+#[test]
+fn node_that_is_meant_to_be_alone_is_dropped_without_a_warning() {
+    let (log, _guard) = collect_from(tracing::Level::WARN);
+    Sim::new(1).block_on(Duration::from_secs(1), async {
+        runtime::Cluster::builder("noted").start().await.unwrap().set("key", "value").unwrap();
+    });
+    assert_eq!(log.lines(), [""; 0]);
+}

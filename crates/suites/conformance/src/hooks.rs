@@ -57,7 +57,7 @@ pub async fn hooks_are_called_in_order_to_the_end<R: Runtime>() {
     assert_eq!((stats.calls, stats.panics, stats.events_lost), (11, 3, 0));
 }
 
-/// A hook that blocks delays neither writes nor gossip. It misses the oldest events, which are counted, but still gets
+/// A hook that blocks delays neither writes nor gossip. It skips events, which are counted, but still gets
 /// the newest value and the nodes that joined meanwhile.
 pub async fn a_slow_hook_holds_up_nobody<R: Runtime>() {
     let (go_on, wait): (Sender<()>, Receiver<()>) = channel();

@@ -39,6 +39,11 @@ impl Isolation {
         self.reachable.saturating_mul(2) < self.known
     }
 
+    /// Returns whether no other member was live or lost.
+    pub(crate) fn is_alone(self) -> bool {
+        self.known == 0
+    }
+
     /// Advances and returns the instant from which deaths count as lost members, and ages `most_live`. Both stand still
     /// while this node is isolated.
     pub(crate) fn advance_window(&mut self, now: Instant, config: &Config) -> Instant {

@@ -59,11 +59,18 @@ impl Node {
     }
 
     /// The highest version of this node's own key-values that three live members have shown to hold, or all of them if
-    /// there are fewer. It suits flow control, and proves no copy: a node that is alone, cut off or still joining lists
-    /// no member as live, and returns [`Node::version`]. To be sure of copies, use [`Node::copies`].
+    /// there are fewer. It is 0 while this node is not synced or is [isolated](crate::EventKind::Isolated). With no live
+    /// member it is 0 too, unless this node has no seed but itself: then it is [`Node::version`].
     #[must_use]
     pub fn replicated_version(&self) -> u64 {
-        self.knowledge.replicated_version()
+        let is_connected = if self.knowledge.members.live_len() > 0 {
+            !self.isolation.is_isolated()
+        } else {
+            let has_other_seeds = self.seeds.iter().any(|seed| seed != self.id().gossip_advertise_addr());
+            // The last member may have died since the round that last looked for isolation.
+            self.isolation.is_alone() && (self.knowledge.catch_up.is_first() || !has_other_seeds)
+        };
+        if is_connected && self.is_synced() { self.knowledge.replicated_version() } else { 0 }
     }
 
     /// The number of other live members that have shown a copy of this node's key-values that is complete up to

@@ -13,16 +13,16 @@ impl<R: Runtime> Builder<R> {
     /// work that depends on them.
     ///
     /// A separate thread calls the hooks one at a time, in the order of events, so they never delay gossip, even if they
-    /// block. Hooks should return quickly: if they fall more than [`event_buffer`](Builder::event_buffer) events behind, the
-    /// oldest events are dropped. A hook that panics is called again for the next event. Dropped events and panics are
+    /// block. Hooks should return quickly: if they fall more than [`event_buffer`](Builder::event_buffer) events behind, they
+    /// skip to the present state. A hook that panics is called again for the next event. Skipped events and panics are
     /// logged and counted in [`HookStats`](crate::HookStats). The node also warns of a hook that has not
     /// returned after 5 s. For work that has to wait, call [`subscribe`](crate::Cluster::subscribe) and read events in
     /// your own task. A hook reaches its own node through [`weak_handle`](Builder::weak_handle).
     ///
-    /// After dropped events, the hooks receive the changes in the set of live members since their last event. These
-    /// calls may come before older key changes. Dropped key changes are not reported, nor is a node that both joined
-    /// and went in the meantime. A node that now has another id counts as dead, even if it has moved, or left before it
-    /// restarted.
+    /// After a skip, the hooks receive the changes in the set of live members since their last event, and then the
+    /// present value or the deletion of each key that differs. Values in between are not reported, nor is a node that
+    /// both joined and went in the meantime. A node that now has another id counts as dead, even if it has moved, or
+    /// left before it restarted. The keys of an id that is no longer listed count as deleted.
     ///
     /// ```
     /// # use tidings_driver::{Cluster, Runtime};
@@ -55,7 +55,9 @@ impl<R: Runtime> Builder<R> {
 
     /// Calls `hook` when a key that begins with `prefix` changes on any node, including this one. The arguments are
     /// the node, the key, the old value and the new value. `None` means that the key does not exist or is deleted.
-    /// See [`on_join`](Builder::on_join).
+    ///
+    /// A hook that falls behind may miss a key's intermediate values, but never its last one. A hook that keeps up is not
+    /// called for the keys that vanish with a forgotten or restarted node. See [`on_join`](Builder::on_join).
     pub fn on_key_change(
         mut self,
         prefix: impl Into<String>,

@@ -139,7 +139,7 @@ impl<R: Runtime> Builder<R> {
         // If a later step fails, dropping `run` stops the tasks that the earlier steps have started.
         let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
         let upkeep = refresh_groups::<R>(Arc::clone(&shared), Arc::clone(&groups));
-        let run = run::<R>(Arc::clone(&shared), Arc::clone(&port), upkeep);
+        let run = run::<R>(Arc::clone(&shared), Arc::clone(&port), map.clone(), upkeep);
         let cluster = Cluster::new(Arc::clone(&shared), Arc::clone(&port), Arc::clone(&groups), map);
         self.weak_handle.attach(&cluster);
 

@@ -137,7 +137,7 @@ impl<R> Cluster<R> {
         &self,
         act: impl FnOnce(&mut crate::node::recording::Machine, tidings_core::Instant) -> Result<T, MessageError>,
     ) -> Result<T, MessageError> {
-        if self.shared().lifecycle.stopping.is_raised() {
+        if self.shared().lifecycle.closing.is_raised() {
             Err(MessageError::Stopped)
         } else {
             self.shared().with_node(act)
@@ -149,7 +149,7 @@ impl<R> Cluster<R> {
         act: impl FnOnce(&mut crate::node::recording::Machine, tidings_core::Instant) -> Result<MessageId, MessageError>,
     ) -> Result<PendingResponses, MessageError> {
         let shared = self.shared();
-        if shared.lifecycle.stopping.is_raised() {
+        if shared.lifecycle.closing.is_raised() {
             return Err(MessageError::Stopped);
         }
         let (message, awaited) = shared.await_responses(act)?;

@@ -124,7 +124,10 @@ impl<R> Cluster<R> {
     ///
     /// Returns an error if the timeout passes or the node stops. The error says what is missing.
     pub async fn wait_until_synced(&self, timeout: Duration) -> Result<(), WaitError> {
-        self.within_and_in_groups(timeout, self.reach(Milestone::Synced), |snapshot| self.explain_sync(snapshot)).await
+        self.within_and_in_groups(timeout, self.shared().reach(Milestone::Synced), |snapshot| {
+            self.explain_sync(snapshot)
+        })
+        .await
     }
 
     /// Waits until this node is synced and has the members that
@@ -145,7 +148,7 @@ impl<R> Cluster<R> {
                 self.explain_sync(snapshot)
             }
         };
-        self.within_and_in_groups(timeout, self.reach(Milestone::FetchedEnded), explain).await
+        self.within_and_in_groups(timeout, self.shared().reach(Milestone::FetchedEnded), explain).await
     }
 
     /// Waits until the node has stopped and its port is free, without stopping it. Use it to end a task together with the
@@ -159,16 +162,16 @@ impl<R> Cluster<R> {
     /// node's keys. [`set`](Cluster::set) and [`write`](Cluster::write) return that version. Waiting after each write
     /// limits a writer to the rate at which the cluster replicates.
     ///
-    /// **Success does not prove that a copy exists.** A node that is alone, cut off or still joining lists no other
-    /// member as live, and waits for none. To be sure of copies, use
-    /// [`wait_for_copies`](Cluster::wait_for_copies).
+    /// The wait goes on while this node is not synced, is [isolated](tidings_core::EventKind::Isolated), or is alone. So
+    /// success means that a copy exists, except on a node that is alone and has no seed but itself. To require a
+    /// number of copies, use [`wait_for_copies`](Cluster::wait_for_copies).
     ///
     /// # Errors
     ///
     /// Returns an error if the timeout passes or the node stops. The error says which version is replicated.
     pub async fn wait_until_replicated(&self, version: u64, timeout: Duration) -> Result<(), WaitError> {
         let explain = |snapshot: &Snapshot| self.explain_replication(snapshot, version);
-        self.within(timeout, self.reach(Milestone::Replicated { version }), explain).await
+        self.within(timeout, self.shared().reach(Milestone::Replicated { version }), explain).await
     }
 
     /// Waits until `count` other live members have confirmed that they hold this node's keys up to `version`, which
@@ -207,7 +210,7 @@ impl<R> Cluster<R> {
             }
             pending().await
         };
-        or(self.within(timeout, self.reach(Milestone::Copies { count, version }), explain), keep_asking).await
+        or(self.within(timeout, shared.reach(Milestone::Copies { count, version }), explain), keep_asking).await
     }
 
     /// The highest count for which [`wait_for_copies`](Cluster::wait_for_copies) would return at once, or 0. More members
@@ -227,7 +230,7 @@ impl<R> Cluster<R> {
     }
 
     /// The highest version for which [`wait_until_replicated`](Cluster::wait_until_replicated) would return at once.
-    /// While no other member is live, that is this node's own [`version`](Cluster::version).
+    /// That is 0 while this node is not synced, or is isolated.
     pub fn replicated_version(&self) -> u64 {
         self.shared().read(|node, _| node.replicated_version())
     }
@@ -254,7 +257,14 @@ impl<R> Cluster<R> {
     fn explain_replication(&self, snapshot: &Snapshot, version: u64) -> (String, String) {
         let written = self.version();
         let replicated = self.replicated_version();
-        let found = format!("this node has written version {written}, and {replicated} is replicated");
+        let obstacle = if !self.is_synced() {
+            "this node is not synced; "
+        } else if self.reachable_ratio() < 0.5 {
+            "this node is isolated; "
+        } else {
+            ""
+        };
+        let found = format!("{obstacle}this node has written version {written}, and {replicated} is replicated");
         (format!("the replication of version {version}"), format!("{found}; {}", describe(&snapshot.members)))
     }
 
@@ -277,18 +287,6 @@ impl<R> Cluster<R> {
             shared.read(|node, now| look(node, now, &stale)).map_or(Poll::Pending, Poll::Ready)
         })
         .await
-    }
-
-    async fn reach(&self, milestone: Milestone) {
-        let shared = self.shared();
-        loop {
-            // Register the listener before checking the state, so that no input is missed.
-            let listener = shared.milestones.listen(milestone);
-            if shared.read(|node, _| milestone.is_reached(node)) {
-                return;
-            }
-            listener.reached.wait().await;
-        }
     }
 
     /// Like [`within`](Cluster::within), but uses what is left of the timeout to let the groups show the result too.

@@ -113,7 +113,7 @@ impl<R> Cluster<R> {
         self.shared().read(|node, _| node.check_set(key, value, lifetime))
     }
 
-    /// Applies all changes of a batch, or none of them, and returns the node's new version.
+    /// Applies all changes of a batch on this node, or none of them, and returns the node's new version.
     ///
     /// Readers on this node see all of the changes or none. Other members do only while none of them is far behind:
     /// [`Batch`] has the exact condition. Put facts that must never be seen apart into one value.

@@ -3,18 +3,20 @@
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::future::poll_fn;
+use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use futures_lite::future::yield_now;
 use tidings_core::internal::compact;
-use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue};
+use tidings_core::{EventKind, Liveness, Member, NodeId, Snapshot, VersionedValue};
 use tracing::{error, warn};
 
 use crate::events::death::Death;
+use crate::events::heard::{HeardKeys, Missed};
 use crate::node::Shared;
 use crate::node::bus::feed::Feed;
-use crate::node::bus::subscription::Lagged;
+use crate::node::bus::subscription::{Lagged, Subscription};
 use crate::node::hook_watch::HookWatch;
 use crate::node::live::live;
 use crate::stats::HookCounters;
@@ -23,7 +25,7 @@ type OnNode = Box<dyn FnMut(&NodeId) + Send>;
 type OnDeath = Box<dyn FnMut(&Death) + Send>;
 type OnKeyChange = Box<dyn FnMut(&NodeId, &str, Option<&str>, Option<&str>) + Send>;
 
-/// The hooks from the builder, and the membership that has been reported to them.
+/// The hooks from the builder, and the members and keys that have been reported to them.
 #[derive(Default)]
 pub(crate) struct Hooks {
     pub(crate) join: Vec<OnNode>,
@@ -33,8 +35,7 @@ pub(crate) struct Hooks {
     pub(crate) key_change: Vec<(String, OnKeyChange)>,
     /// The nodes reported as joined and not yet as gone. Ensures that each join is matched by one departure.
     live: BTreeSet<NodeId>,
-    /// The sequence number up to which all joins and departures have been reported.
-    members_until: u64,
+    heard: HeardKeys,
 }
 
 impl Hooks {
@@ -44,20 +45,22 @@ impl Hooks {
 
     /// Returns a task that calls the hooks for every event from now on, until the node has stopped and all events are
     /// handled.
-    pub(crate) fn subscribe(self, shared: &Arc<Shared>) -> impl Future<Output = ()> + use<> {
-        let feed = Feed::new(shared, Box::new(self.filter()));
+    pub(crate) fn subscribe(mut self, shared: &Arc<Shared>) -> impl Future<Output = ()> + use<> {
+        let events = Subscription::new(shared, None);
+        self.heard = self.keys_in(events.snapshot());
+        let feed = Feed::new(shared, events, Box::new(self.filter()));
         self.run(Arc::clone(shared), feed)
     }
 
     /// Returns a test of whether an event concerns these hooks. Any hook for members needs all joins and departures.
     fn filter(&self) -> impl Fn(&EventKind) -> bool + use<> {
-        use EventKind::{KeyChanged, NodeDied, NodeJoined, NodeLeft, NodeMoved, NodeRestarted};
+        use EventKind::{KeyChanged, NodeDied, NodeForgotten, NodeJoined, NodeLeft, NodeMoved, NodeRestarted};
         let follows_members = !(self.join.is_empty() && self.leave.is_empty() && self.death.is_empty());
         let prefixes: Vec<String> = self.key_change.iter().map(|(prefix, _)| prefix.clone()).collect();
         move |event| match event {
-            NodeJoined { .. } | NodeLeft { .. } | NodeDied { .. } | NodeRestarted { .. } | NodeMoved { .. } => {
-                follows_members
-            }
+            NodeJoined { .. } | NodeLeft { .. } | NodeDied { .. } => follows_members,
+            NodeRestarted { .. } | NodeMoved { .. } => true,
+            NodeForgotten { .. } => !prefixes.is_empty(),
             KeyChanged { key, .. } => prefixes.iter().any(|prefix| key.starts_with(prefix.as_str())),
             _ => false,
         }
@@ -66,12 +69,8 @@ impl Hooks {
     async fn run(mut self, shared: Arc<Shared>, feed: Arc<Feed>) {
         while let Some(item) = poll_fn(|context| feed.poll_next(context)).await {
             match item {
-                Ok(event) => {
-                    if event.sequence > self.members_until || matches!(event.kind, EventKind::KeyChanged { .. }) {
-                        self.dispatch(&event.kind, |node| member(&shared, node), &Guard::of(&shared));
-                    }
-                }
-                Err(lagged) => self.catch_up(&shared, &feed, lagged),
+                Ok(event) => self.dispatch(&event.kind, |node| member(&shared, node), &Guard::of(&shared)),
+                Err(lagged) => self.catch_up(&shared, &feed, lagged).await,
             }
             // Yield after each event, because there may be many, and hooks may be slow.
             yield_now().await;
@@ -80,6 +79,7 @@ impl Hooks {
 
     /// Calls the hooks for one event. `look` returns a member's current state.
     fn dispatch(&mut self, event: &EventKind, look: impl Fn(&NodeId) -> Option<Member>, guard: &Guard<'_>) {
+        self.heard.note(event);
         match event {
             EventKind::NodeJoined { node } => self.joined(node, guard),
             EventKind::NodeLeft { node } => self.left(node, guard),
@@ -94,13 +94,15 @@ impl Hooks {
                 self.joined(new, guard);
             }
             EventKind::KeyChanged { node, key, old, new } => {
-                let old = old.as_ref().and_then(readable_text);
-                let new = readable_text(new);
-                for (_, hook) in self.key_change.iter_mut().filter(|(prefix, _)| key.starts_with(prefix.as_str())) {
-                    guard.call("on_key_change", || hook(node, key, old, new));
-                }
+                self.key_changed(node, key, old.as_ref().and_then(readable_text), readable_text(new), guard);
             }
             _ => {}
+        }
+    }
+
+    fn key_changed(&mut self, node: &NodeId, key: &str, old: Option<&str>, new: Option<&str>, guard: &Guard<'_>) {
+        for (_, hook) in self.key_change.iter_mut().filter(|(prefix, _)| key.starts_with(prefix.as_str())) {
+            guard.call("on_key_change", || hook(node, key, old, new));
         }
     }
 
@@ -128,23 +130,34 @@ impl Hooks {
         }
     }
 
-    /// Recovers from lost events: compares the live members with those reported to the hooks, and reports the
-    /// differences. The subscription is kept, so that buffered key changes are still delivered.
-    fn catch_up(&mut self, shared: &Shared, feed: &Feed, Lagged(lost): Lagged) {
+    /// Recovers from lost events: skips to the present state, and reports how it differs from what the hooks have heard.
+    async fn catch_up(&mut self, shared: &Arc<Shared>, feed: &Feed, Lagged(lost): Lagged) {
+        let events = Subscription::new(shared, None);
+        let snapshot = events.snapshot().clone();
+        let lost = lost + feed.replace(events);
         let guard = &Guard::of(shared);
         guard.counters.lost.add(lost);
-        if feed.position() <= self.members_until {
-            return;
-        }
-
         warn!(
             lost,
-            "hooks are too slow, and events were lost; make them return faster, or raise event_buffer and \
+            "hooks are too slow, and skip to the present state; make them return faster, or raise event_buffer and \
              limits.max_queued_event_bytes"
         );
-        let snapshot = &shared.between_events(|node, now| node.snapshot(now));
-        self.members_until = snapshot.sequence;
 
+        self.catch_up_with_members(&snapshot, guard);
+        let present = self.keys_in(&snapshot);
+        let heard = mem::take(&mut self.heard);
+        for Missed { node, key, old, new } in heard.changes_to(&present) {
+            self.key_changed(node, key, old, new, guard);
+            yield_now().await;
+        }
+        self.heard = present;
+    }
+
+    fn keys_in(&self, snapshot: &Snapshot) -> HeardKeys {
+        HeardKeys::of(snapshot, |key| self.key_change.iter().any(|(prefix, _)| key.starts_with(prefix.as_str())))
+    }
+
+    fn catch_up_with_members(&mut self, snapshot: &Snapshot, guard: &Guard<'_>) {
         let others = live(snapshot).filter(|member| member.id != snapshot.self_id);
         let now: BTreeSet<NodeId> = compact::collect(others.map(|member| member.id.clone()));
 

@@ -50,7 +50,7 @@ pub(super) struct OpenExchange {
     outcome: Outcome,
     /// The reason for a failure, as text.
     reason: String,
-    _counted: Counted,
+    _counted: (Counted, Option<Counted>),
 }
 
 impl OpenExchange {
@@ -79,7 +79,7 @@ impl OpenExchange {
             counted_as: ExchangeOutcome::Cancelled,
             outcome: Outcome::Cancelled,
             reason: "this node was shut down".to_owned(),
-            _counted: shared.lifecycle.exchanges.add(),
+            _counted: shared.lifecycle.count_exchange(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Holds up a participant's leave until another has its entries.
+//! Holds up a participant's leave or shutdown until another has its entries.
 
 use std::time::{Duration, Instant};
 
@@ -22,11 +22,7 @@ impl SharedMap {
     /// Waits until a participant that stays has this node's entries. Call it after the last write, and before the core leaves.
     pub(crate) async fn hand_over(&self) {
         let SharedMap { node, participation } = self;
-        {
-            let mut state = participation.lock();
-            state.map.replica.begin_handover();
-            participation.flush(node, &mut state);
-        }
+        self.begin_handover();
 
         let time = node.timeouts.leave - FAREWELL_TIME.min(node.timeouts.leave / 2);
         let ended = or(participation.handed_over.wait(), node.lifecycle.stopping.wait());
@@ -34,6 +30,24 @@ impl SharedMap {
         if !participation.handed_over.is_raised() {
             info!(parent: &node.span, "no participant that stays has confirmed this node's shared keys");
         }
+    }
+
+    /// The same for a shutdown, which cares only for this node's own writes and known participants. It has no time limit.
+    pub(crate) async fn hand_over_writes(&self) {
+        if !self.are_writes_handed_over() && self.stats().participants > 1 {
+            self.begin_handover();
+            self.participation.handed_over.wait().await;
+        }
+    }
+
+    pub(crate) fn are_writes_handed_over(&self) -> bool {
+        self.stats().writes == 0 || self.participation.handed_over.is_raised()
+    }
+
+    fn begin_handover(&self) {
+        let mut state = self.participation.lock();
+        state.map.replica.begin_handover();
+        self.participation.flush(&self.node, &mut state);
     }
 
     /// Returns once nobody is likely to take the entries.

@@ -14,7 +14,7 @@ pub(crate) fn while_running<R: Runtime>(shared: &Arc<Shared>, task: impl Future<
     let span = shared.span.clone();
     let shared = Arc::clone(shared);
     R::spawn(
-        async move { or(or(shared.lifecycle.leaving.wait(), shared.lifecycle.stopping.wait()), task).await }
+        async move { or(or(shared.lifecycle.leaving.wait(), shared.lifecycle.closing.wait()), task).await }
             .instrument(span),
     );
 }

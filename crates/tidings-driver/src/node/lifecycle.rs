@@ -4,14 +4,16 @@ use std::sync::{Arc, OnceLock};
 
 use crate::node::report::ShutdownReport;
 use crate::runtime::signal::Signal;
-use crate::runtime::tally::Tally;
+use crate::runtime::tally::{Counted, Tally};
 
-/// A graceful end raises `leaving`, `left`, `stopping`, `cancelled` and `stopped`, in this order.
+/// A graceful end raises `leaving`, `left`, `closing`, `stopping`, `cancelled` and `stopped`, in this order.
 #[derive(Default)]
 pub(crate) struct Lifecycle {
     /// Raised when the node starts to leave. Later writes are rejected, because they would reach no peer.
     pub(crate) leaving: Signal,
-    /// Raised when the shutdown begins. No new exchange is dialled or accepted afterwards.
+    /// Raised when the shutdown begins. Later writes and messages are rejected, while the node hands over earlier writes.
+    pub(crate) closing: Signal,
+    /// Raised after the hand-over. No new exchange is dialled or accepted afterwards.
     pub(crate) stopping: Signal,
     /// Raised to cancel all open exchanges.
     pub(crate) cancelled: Signal,
@@ -21,6 +23,8 @@ pub(crate) struct Lifecycle {
     pub(crate) background: Arc<Tally>,
     /// The open exchanges on connections, dialled and accepted.
     pub(crate) exchanges: Arc<Tally>,
+    /// Those of `exchanges` that began before the shutdown.
+    pub(crate) earlier_exchanges: Arc<Tally>,
     /// The tasks of connections. Those of kept and closing connections run without an open exchange.
     pub(crate) connections: Arc<Tally>,
     /// Raised when the node's task has ended.
@@ -34,7 +38,19 @@ pub(crate) struct Lifecycle {
 impl Lifecycle {
     /// Returns whether the node has begun to leave or to shut down.
     pub(crate) fn is_ending(&self) -> bool {
-        self.leaving.is_raised() || self.stopping.is_raised()
+        self.leaving.is_raised() || self.closing.is_raised()
+    }
+
+    /// Counts an open exchange, until the guards are dropped.
+    pub(crate) fn count_exchange(&self) -> (Counted, Option<Counted>) {
+        (self.exchanges.add(), (!self.closing.is_raised()).then(|| self.earlier_exchanges.add()))
+    }
+
+    /// Stops the node without a hand-over, and cancels its exchanges.
+    pub(crate) fn abort(&self) {
+        self.stopping.raise();
+        self.closing.raise();
+        self.cancelled.raise();
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tidings_core::Node;
 
+use crate::node::Shared;
 use crate::runtime::signal::Signal;
 
 /// A state of replication that a task waits for.
@@ -32,6 +33,20 @@ impl Milestone {
             Milestone::Synced | Milestone::FetchedEnded => Milestone::Replicated { version: 0 },
             Milestone::Replicated { .. } => Milestone::Copies { count: 0, version: 0 },
             Milestone::Copies { count, .. } => Milestone::Copies { count: count + 1, version: 0 },
+        }
+    }
+}
+
+impl Shared {
+    /// Waits until the node has reached `milestone`.
+    pub(crate) async fn reach(&self, milestone: Milestone) {
+        loop {
+            // Register the listener before checking the state, so that no input is missed.
+            let listener = self.milestones.listen(milestone);
+            if self.read(|node, _| milestone.is_reached(node)) {
+                return;
+            }
+            listener.reached.wait().await;
         }
     }
 }

@@ -4,6 +4,9 @@
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShutdownReport {
+    /// Whether another member has confirmed all of this node's writes. If not, the last ones may be lost: the node was
+    /// alone, or no member confirmed them in time.
+    pub handed_over: bool,
     /// Exchanges that did not finish in time and were cancelled.
     pub exchanges_cancelled: usize,
     /// Background tasks that did not finish in time and are still running: the one that calls the hooks, and the one

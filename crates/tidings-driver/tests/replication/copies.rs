@@ -46,27 +46,69 @@ fn short_values_behind_a_missing_long_one_are_not_replicated() {
     assert!(readers.iter().all(|reader| has_all(reader, &writer)));
 }
 
-#[test]
-fn isolated_writer_counts_as_replicated_without_copies() {
-    let mut sim = Sim::new(1);
-    let [writer, ..] = quiet_cluster(&mut sim, ["a", "b", "c"]);
-    sim.partition(["a"], ["b", "c"]);
-    let version = writer.set("key", "value").expect("a valid key");
-    let error = wait_for_copies(&mut sim, &writer, 1, MINUTE).expect_err("nobody holds the write").to_string();
-    assert!(error.contains("waiting for 1 copy of version 1; 0 confirmed"), "{error}");
-    assert_eq!(writer.replicated_version(), version);
-
-    sim.heal();
-    assert_eq!(wait_for_copies(&mut sim, &writer, 2, 10 * SECOND), Ok(()));
+/// Waits until all that `writer` has written is replicated.
+fn wait_until_replicated(sim: &mut Sim, writer: &Cluster, timeout: Duration) -> Result<(), WaitError> {
+    let writer = writer.clone();
+    sim.block_on(timeout + SECOND, async move { writer.wait_until_replicated(writer.version(), timeout).await })
 }
 
 #[test]
-fn unjoined_writer_counts_as_replicated_without_copies() {
+fn cut_off_writer_is_not_replicated_until_the_network_heals() {
+    // `a` has no seed but itself.
+    for (position, name) in ["a", "b"].into_iter().enumerate() {
+        let mut sim = Sim::new(1);
+        let nodes = quiet_cluster(&mut sim, ["a", "b", "c"]);
+        let writer = &nodes[position];
+        sim.partition([name], ["a", "b", "c"].into_iter().filter(|other| *other != name));
+        writer.set("key", "value").expect("a valid key");
+        let error = wait_until_replicated(&mut sim, writer, MINUTE).expect_err("nobody holds the write").to_string();
+        assert!(error.contains("this node is isolated"), "{error}");
+        let error = wait_for_copies(&mut sim, writer, 1, SECOND).expect_err("nobody holds the write").to_string();
+        assert!(error.contains("waiting for 1 copy of version 1; 0 confirmed"), "{error}");
+
+        sim.heal();
+        assert_eq!(wait_until_replicated(&mut sim, writer, 20 * SECOND), Ok(()));
+        assert_eq!(wait_for_copies(&mut sim, writer, 2, 10 * SECOND), Ok(()));
+    }
+}
+
+#[test]
+fn writer_whose_seed_never_answered_is_not_replicated() {
     let mut sim = Sim::new(1);
     let writer = start(&mut sim, "b");
-    let version = writer.set("key", "value").expect("a valid key");
-    assert_eq!(writer.replicated_version(), version);
-    assert!(matches!(wait_for_copies(&mut sim, &writer, 1, 5 * SECOND), Err(WaitError::TimedOut { .. })));
+    writer.set("key", "value").expect("a valid key");
+    let error = wait_until_replicated(&mut sim, &writer, 5 * SECOND).expect_err("nobody holds the write").to_string();
+    assert!(error.contains("this node is not synced"), "{error}");
+
+    let seed = start(&mut sim, "a");
+    assert_eq!(wait_until_replicated(&mut sim, &writer, MINUTE), Ok(()));
+    assert!(has_all(&seed, &writer));
+}
+
+#[test]
+fn only_a_writer_without_other_seeds_is_replicated_alone() {
+    for (stays, is_replicated) in [(0, true), (1, false)] {
+        let mut sim = Sim::new(1);
+        let nodes = quiet_cluster(&mut sim, ["a", "b"]);
+        let leaver = nodes[1 - stays].clone();
+        sim.block_on(MINUTE, async move { leaver.leave().await });
+        nodes[stays].set("key", "value").expect("a valid key");
+        assert_eq!(wait_until_replicated(&mut sim, &nodes[stays], 20 * SECOND).is_ok(), is_replicated);
+    }
+
+    let mut sim = Sim::new(1);
+    let first = start(&mut sim, "a");
+    first.set("key", "value").expect("a valid key");
+    assert_eq!(wait_until_replicated(&mut sim, &first, Duration::ZERO), Ok(()));
+}
+
+#[test]
+fn one_dead_member_of_three_does_not_hold_up_a_writer() {
+    let mut sim = Sim::new(1);
+    let [writer, ..] = quiet_cluster(&mut sim, ["a", "b", "c"]);
+    sim.crash("c");
+    writer.set("key", "value").expect("a valid key");
+    assert_eq!(wait_until_replicated(&mut sim, &writer, 20 * SECOND), Ok(()));
 }
 
 #[test]

@@ -19,7 +19,7 @@ from tidings._map import SharedMap
 from tidings._native import Running
 from tidings._services import Services
 from tidings._settings import AnyAddress, Seconds, Selection, address, seconds
-from tidings._types import Answer, Change, LeaveReport, Member, Message, NodeId, Snapshot
+from tidings._types import Answer, Change, LeaveReport, Member, Message, NodeId, ShutdownReport, Snapshot
 
 T = TypeVar("T")
 
@@ -65,9 +65,12 @@ class Cluster(Handle):
         left = await self._end(Running.leave)
         return LeaveReport(0, timed_out=False) if left is None else LeaveReport(*left)
 
-    async def shutdown(self) -> None:
-        """Stops the node without notifying peers, as in a crash. They declare it dead a few seconds later."""
-        await self._end(Running.shutdown)
+    async def shutdown(self) -> ShutdownReport:
+        """Stops the node without a farewell, so peers declare it dead a few seconds later.
+
+        If another member is live, the node first hands its pending writes over, for at most a second.
+        """
+        return ShutdownReport(handed_over=bool(await self._end(Running.shutdown)))
 
     async def _end(self, how: Callable[[Running], Future[T]]) -> T | None:
         """Stops the node, then waits a limited time for the callbacks to handle the remaining events."""
@@ -212,8 +215,8 @@ class Cluster(Handle):
     async def wait_until_replicated(self, version: int, timeout: Seconds = float("inf")) -> None:
         """Waits until three other live members, or all if there are fewer, hold this version of this node's keys.
 
-        It limits a writer's rate, and proves no copy: a node that is alone, cut off or still joining waits for nobody.
-        To be sure of copies, use `wait_for_copies`.
+        It also waits while this node is not synced, is isolated, or is alone. Only a node that has no seed but itself
+        succeeds alone. To require a number of copies, use `wait_for_copies`.
         """
         await awaited(self._wait_until_replicated(version, timeout))
 

@@ -288,7 +288,7 @@ class Handle(ABC):
         return self._running.version()
 
     def replicated_version(self) -> int:
-        """Returns the highest version for which `wait_until_replicated` would return at once, even without a copy."""
+        """Returns the highest version for which `wait_until_replicated` would return at once."""
         return self._running.replicated_version()
 
     def copies(self, version: int) -> int:
@@ -409,6 +409,9 @@ class Handle(ABC):
         """Registers `callback(node, key, old, new)` for changes to keys that start with `prefix`, on any node.
 
         `None` means that the key is not set. To receive the other nodes' existing keys too, register before `start`.
+
+        Callbacks that fall more than `event_buffer` events behind skip to the present state. This one then gets the
+        present value, or the deletion, of each key that it has missed.
         """
         self._add(Callback("key", callback, prefix))
         return callback

@@ -412,6 +412,14 @@ class LeaveReport:
 
 
 @dataclass(frozen=True, slots=True)
+class ShutdownReport:
+    """The result of a shutdown."""
+
+    handed_over: bool
+    """Whether another member has confirmed all of this node's writes. `False` if the node had already stopped."""
+
+
+@dataclass(frozen=True, slots=True)
 class Conflict:
     """Two running processes with one name. The keys of `other` are ignored."""
 

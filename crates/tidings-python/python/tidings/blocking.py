@@ -33,6 +33,7 @@ from tidings._types import (
     NodeId,
     SharedChange,
     SharedEntry,
+    ShutdownReport,
     Snapshot,
 )
 
@@ -212,9 +213,12 @@ class Cluster(Handle):
         left = self._end(Running.leave)
         return LeaveReport(0, timed_out=False) if left is None else LeaveReport(*left)
 
-    def shutdown(self) -> None:
-        """Stops the node without notifying peers, as in a crash. They declare it dead a few seconds later."""
-        self._end(Running.shutdown)
+    def shutdown(self) -> ShutdownReport:
+        """Stops the node without a farewell, so peers declare it dead a few seconds later.
+
+        If another member is live, the node first hands its pending writes over, for at most a second.
+        """
+        return ShutdownReport(handed_over=bool(self._end(Running.shutdown)))
 
     def _end(self, how: Callable[[Running], Future[T]]) -> T | None:
         """Stops the node, then waits a limited time for the callbacks to handle the remaining events."""
@@ -361,8 +365,8 @@ class Cluster(Handle):
     def wait_until_replicated(self, version: int, timeout: Seconds = float("inf")) -> None:
         """Waits until three other live members, or all if there are fewer, hold this version of this node's keys.
 
-        It limits a writer's rate, and proves no copy: a node that is alone, cut off or still joining waits for nobody.
-        To be sure of copies, use `wait_for_copies`.
+        It also waits while this node is not synced, is isolated, or is alone. Only a node that has no seed but itself
+        succeeds alone. To require a number of copies, use `wait_for_copies`.
         """
         _result(self._wait_until_replicated(version, timeout))
 

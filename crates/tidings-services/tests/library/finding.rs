@@ -133,7 +133,7 @@ fn sole_server_that_restarts_is_listed_until_its_new_keys_rule_it_out() {
             let (server, _) = synced(site.builder("a").key_value("service.orders", "a:1")).await;
             until(&orders, "a/default a:1").await;
 
-            server.shutdown().await;
+            drop(server);
             let _server = site.builder("a").key_value(key, value).start().await.unwrap();
             Simulated::sleep(2 * SECOND).await;
             assert_eq!(described(&orders.load()), expected, "{key}={value}");
@@ -183,7 +183,7 @@ fn service_is_followed_only_while_somebody_has_found_it() {
         for name in ["orders", "mail"] {
             let (server, _) = synced(site.builder(name).key_value(format!("service.{name}"), "h:1")).await;
             Simulated::sleep(5 * SECOND).await;
-            server.shutdown().await;
+            drop(server);
         }
         let [first, second] = ["orders", "Orders"].map(|name| services.find(name).unwrap());
         let held_later = async || {

@@ -9,6 +9,7 @@ mod client;
 mod endpoint;
 mod handle;
 mod history;
+mod hooks;
 mod members_files;
 mod operator;
 mod readers;

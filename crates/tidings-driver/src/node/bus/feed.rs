@@ -27,9 +27,8 @@ struct FeedState {
 }
 
 impl Feed {
-    /// Subscribes to the wanted events from now on. A node has at most one feed.
-    pub(crate) fn new(shared: &Arc<Shared>, is_wanted: Filter) -> Arc<Feed> {
-        let events = Subscription::new(shared, None);
+    /// Follows `events`, which must be new. A node has at most one feed.
+    pub(crate) fn new(shared: &Shared, events: Subscription, is_wanted: Filter) -> Arc<Feed> {
         let feed = Arc::new(Feed(Mutex::new(FeedState { events, is_wanted, ready: None, waker: None })));
         let is_first = shared.bus.feed.set(Arc::downgrade(&feed)).is_ok();
         debug_assert!(is_first, "the node has a feed already");
@@ -59,9 +58,12 @@ impl Feed {
         }
     }
 
-    /// Returns the sequence number of the last event that was read or lost.
-    pub(crate) fn position(&self) -> u64 {
-        self.lock().events.position()
+    /// Goes on with `events`, which must be new. Returns how many unread events that skips.
+    pub(crate) fn replace(&self, events: Subscription) -> u64 {
+        let mut state = self.lock();
+        let skipped = events.position().saturating_sub(state.events.position());
+        state.events = events;
+        skipped
     }
 
     fn lock(&self) -> MutexGuard<'_, FeedState> {

@@ -52,6 +52,7 @@ impl History {
             if let Err((guarantee, text)) = self.processes[me].readings.compare(&snapshot) {
                 self.violate(guarantee, me, text);
             }
+            self.check_mirror(me);
             self.check_members(me);
             self.check_delivery(me);
             self.check_ended(me);
@@ -102,6 +103,9 @@ impl History {
         for (other, forgotten) in before {
             if forgotten.member.is_live() {
                 self.processes[me].lost_member_at = elapsed();
+            }
+            if let Some(mirror) = &mut self.processes[me].mirror {
+                mirror.forgotten.insert(other);
             }
             self.check_forgotten(me, other);
         }

@@ -11,7 +11,7 @@ use super::check::{Groups, PATIENCE};
 use super::handle::Handle;
 use super::history::{Shared, Stop};
 use super::settings::{Habits, LONG, ended_window};
-use super::{Guarantee, endpoint, millis, one_of, readers, secs, shared_map};
+use super::{Guarantee, endpoint, hooks, millis, one_of, readers, secs, shared_map};
 use crate::random::Random;
 use crate::runtime::{Cluster, Runtime, Simulated, elapsed};
 
@@ -29,7 +29,7 @@ pub(super) struct Client {
 }
 
 /// Runs the latest process of `host` until the operator stops it.
-pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result<(), StartError> {
+pub(super) async fn main(history: Shared, host: usize, mut random: Random) -> Result<(), StartError> {
     let (me, habits, builder) = {
         let history = history.lock();
         let me = history.processes.iter().rposition(|process| process.host == host).expect("the operator added it");
@@ -45,6 +45,7 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
         return Ok(());
     }
 
+    let builder = hooks::keep_mirror(builder, history.clone(), me, random.fork());
     let node = builder.event_buffer(habits.event_buffer).fetch_ended_within(ended_window(me)).start().await?;
     history.lock().by_id.insert(node.id(), me);
     history.lock().processes[me].node = Some(Handle::Cluster(node.clone()));
@@ -67,7 +68,7 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
     if client.signal().await == Stop::Leave {
         client.leave().await;
     } else {
-        client.node.shutdown().await;
+        client.shut_down().await;
     }
     client.history.lock().observe(me);
     Ok(())
@@ -117,6 +118,15 @@ impl Client {
         if self.node.set("late", 1) != Err(WriteError::Stopped) {
             self.violate(Guarantee::Leaving, "accepted a write after it had left");
         }
+    }
+
+    async fn shut_down(&mut self) {
+        let length = one_of(&mut self.random, [10, 5_000]);
+        self.set("last", length, Lifetime::Forever);
+
+        let (version, began) = (self.node.version(), elapsed());
+        let report = self.node.shutdown().await;
+        self.history.lock().check_shutdown(self.me, began, version, report);
     }
 
     async fn await_sync(self) {
@@ -220,9 +230,11 @@ impl Client {
             let result = self.node.wait_for_copies(version, count, PATIENCE).await;
             return self.history.lock().check_copies(self.me, began, version, count, result);
         }
+        let was_synced = self.node.is_synced();
         let result = self.node.wait_until_replicated(version, PATIENCE).await;
-        let count = self.node.live_nodes().iter().filter(|id| id.name() != self.node.name()).count().min(3);
-        self.history.lock().check_copies(self.me, began, version, count, result);
+        let others = self.node.live_nodes().len() - 1;
+        let is_connected = was_synced && others > 0 && self.node.reachable_ratio() >= 0.5;
+        self.history.lock().check_replicated(self.me, began, version, others.min(3), is_connected, result);
     }
 }
 

@@ -11,6 +11,7 @@ use tidings_core::{Lifetime, Member, NodeId};
 
 use super::check::{Batched, Broadcasts, Goal, Groups, Mail, Rankings, Sharing};
 use super::handle::Handle;
+use super::hooks::Mirror;
 use super::members_files::MembersFiles;
 use super::readers::Readings;
 use super::settings::{Habits, Settings};
@@ -91,6 +92,8 @@ pub(super) struct Process {
     pub(super) readings: Readings,
     /// An `Endpoint` has none.
     pub(super) groups: Option<Groups>,
+    /// Likewise.
+    pub(super) mirror: Option<Mirror>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +135,7 @@ impl Process {
             ever_held: BTreeMap::new(),
             readings: Readings::default(),
             groups: None,
+            mirror: None,
         }
     }
 

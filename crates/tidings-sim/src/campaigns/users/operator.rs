@@ -383,7 +383,7 @@ impl Operator {
         }
         drop(writer);
         self.wait_up_to(secs(2));
-        let how = one_of(&mut self.random, [Stop::Leave, Stop::Kill, Stop::Vanish]);
+        let how = one_of(&mut self.random, [Stop::Leave, Stop::Shutdown, Stop::Kill, Stop::Vanish]);
         self.stop(me, how);
         self.update_service();
         // For 25 s, the fingerprint would still show who lacks the write.

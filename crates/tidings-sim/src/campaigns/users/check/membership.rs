@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::{Liveness, NodeId};
-use tidings_driver::LeaveReport;
+use tidings_driver::{LeaveReport, ShutdownReport};
 
 use super::{DETECTION, PATIENCE, RECOVERY};
 use crate::campaigns::users::history::{History, Stop};
@@ -12,6 +12,8 @@ use crate::runtime::elapsed;
 
 /// The sum of the default `leave_timeout` and `shutdown_timeout`.
 const LONGEST_STOP: Duration = secs(10);
+/// The default `shutdown_timeout`, and the precision of a timer.
+const LONGEST_SHUTDOWN: Duration = Duration::from_millis(5_010);
 const HEALTHY_STOP: Duration = secs(2);
 /// For how long a false verdict slows the next one.
 const LENIENCY: Duration = secs(300);
@@ -154,6 +156,31 @@ impl History {
             self.violate(Guarantee::Leaving, me, format_args!("has not stopped within {LONGEST_STOP:?}"));
         }
         is_in_time
+    }
+
+    /// Checks the result of a `shutdown` that began when the node had written `version`.
+    pub(in super::super) fn check_shutdown(
+        &mut self,
+        me: usize,
+        began: Duration,
+        version: u64,
+        report: ShutdownReport,
+    ) {
+        let (took, handed_over) = (elapsed() - began, report.handed_over);
+        let summary = format!("shut down in {took:.1?}, handed over: {handed_over}");
+        self.trace(format_args!("{} {summary}", self.processes[me]));
+        if handed_over && version > 0 && self.copies(me, version) == 0 {
+            self.violate(Guarantee::Leaving, me, format_args!("{summary}, but nobody holds its last write"));
+        }
+
+        // "in a healthy cluster that no member is joining, and in which no other has just stopped"
+        let has_peers = self.running().count() > 0 && self.stops_around(began) == 1;
+        let has_participants =
+            !self.settings.is_participant(me) || self.running().any(|(it, _)| self.settings.is_participant(it));
+        let must_succeed = self.is_settled_since(began) && has_peers && has_participants;
+        if took > LONGEST_SHUTDOWN || (must_succeed && !handed_over) {
+            self.violate(Guarantee::Leaving, me, summary);
+        }
     }
 
     /// Checks the result of a `leave` that began when the node had written `version`.

@@ -138,6 +138,30 @@ impl History {
         self.is_at_ease_since(time) && self.running().all(|(process, _)| self.has_had_time(process, last_start, bound))
     }
 
+    /// Checks the result of `wait_until_replicated`, after which `count` other members were live, up to three.
+    pub(in super::super) fn check_replicated(
+        &mut self,
+        me: usize,
+        began: Duration,
+        version: u64,
+        count: usize,
+        is_connected: bool,
+        result: Result<(), WaitError>,
+    ) {
+        // "It also waits while the node is not synced, is [isolated](#21-isolation), or is alone."
+        if result.is_ok() || is_connected {
+            // "Only a node that has no seed but itself succeeds alone"; a name or a balancer may lead only to this node.
+            let may_be_alone = self.is_sole_seed(me) || !matches!(self.settings.seeds, Seeds::Hosts(_));
+            self.check_copies(
+                me,
+                began,
+                version,
+                if may_be_alone || version == 0 { count } else { count.max(1) },
+                result,
+            );
+        }
+    }
+
     /// Checks the result of a wait for `count` copies of `version`.
     pub(in super::super) fn check_copies(
         &mut self,

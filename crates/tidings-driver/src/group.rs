@@ -1,8 +1,11 @@
-//! A list of members that the node keeps current, and that any thread reads without a lock.
+//! A list of members that the node keeps current, and that any thread reads cheaply.
 
 mod backends;
 mod hold;
 mod list;
+mod members;
+mod placement;
+mod roster;
 pub(crate) mod selector;
 mod survey;
 pub(crate) mod task;
@@ -15,7 +18,9 @@ use std::time::Duration;
 use futures_lite::future::or;
 use tidings_core::{Instant, Member};
 
-pub use self::list::{MemberIter, MemberList};
+pub use self::list::MemberList;
+pub use self::members::MemberIter;
+pub use self::placement::{Handover, Placement};
 use self::selector::Selector;
 use self::task::Groups;
 use self::tracker::Tracker;
@@ -50,10 +55,11 @@ impl Group {
         Group(Tracker::start(shared, groups, selector))
     }
 
-    /// Keeps only these keys of the members current, instead of all, so that other writes cause no new list. Further
-    /// calls, also of [`key_prefix`](Group::key_prefix), add to them.
+    /// Lets only writes of these keys end a wait in [`changed`](Group::changed), instead of all. Further calls, also of
+    /// [`key_prefix`](Group::key_prefix), add to them.
     ///
-    /// The condition may still read any key: members are added and removed as before.
+    /// [`load`](Group::load) still shows the current values of all keys. The condition may still read any key: members are
+    /// added and removed as before.
     pub fn keys(self, keys: impl IntoIterator<Item = impl Into<String>>) -> Group {
         self.with(|selector| selector.add_keys(keys))
     }
@@ -64,7 +70,7 @@ impl Group {
     }
 
     /// Declares that the condition reads only the chosen [`keys`](Group::keys). A write of another key then costs the
-    /// group nothing. Without this call, it runs the condition once.
+    /// group nothing until the next `load`, which fetches the value. Without this call, it runs the condition once.
     ///
     /// Without chosen keys, the first `load` logs a warning. If the condition reads none, say so with `keys([""; 0])`.
     pub fn ignore_other_keys(self) -> Group {
@@ -105,7 +111,9 @@ impl Group {
         Group::new(&self.0.shared, &self.0.groups, selector)
     }
 
-    /// Returns the current list. This normally takes no lock and allocates nothing, however large the cluster is.
+    /// Returns the current list, with the current values of all keys. This normally takes no lock and allocates nothing,
+    /// however large the cluster is. With [`ignore_other_keys`](Group::ignore_other_keys), the first call after a write
+    /// of another key locks the node to fetch it.
     ///
     /// The list includes this node's own writes: a call right after one may take a lock, and run the condition for this
     /// node. Changes of other members appear a moment after their events, and before a wait for them, such as
@@ -122,14 +130,17 @@ impl Group {
         self.0.observer.mark_everyone();
     }
 
-    /// Waits until the group has a newer list than `seen`, and returns it. Returns `None` once the node has stopped.
+    /// Waits until the group has a newer list than `seen`, and returns it. New values count only for the chosen
+    /// [`keys`](Group::keys). Returns `None` once the node has stopped.
+    ///
+    /// A suspicion counts too, although it moves no shard key: see [`Placement::has_same_owners`].
     pub async fn changed(&self, seen: &MemberList) -> Option<MemberList> {
         let newer = async {
             loop {
                 // Register the listener before looking, so that no list is missed.
                 let published = self.0.published.listen();
                 let list = self.load();
-                if !list.is_same(seen) {
+                if !list.is_same_edition(seen) {
                     return Some(list);
                 }
                 published.await;
@@ -152,8 +163,8 @@ impl fmt::Debug for Group {
     }
 }
 
-/// Returns a number that grows whenever [`load`](Group::load) may return another list, at a fraction of its cost. For
-/// tidings-services, which keeps what it derives from a list.
+/// Returns a number that grows whenever [`load`](Group::load) may return another list of an indexed group, at a fraction
+/// of its cost. For tidings-services, which keeps what it derives from a list.
 #[must_use]
 #[inline]
 pub fn group_revision(group: &Group) -> u64 {

@@ -2,9 +2,12 @@
 
 mod conditions;
 mod firewall;
+mod handover;
 mod holding;
 mod indexed;
 mod lists;
+mod placement;
 mod truth;
+mod values;
 mod waking;
 mod world;

@@ -667,6 +667,14 @@ impl NodeState {
     }
 }
 
+/// Returns the keys that [`NodeState::get`] reads differently in two states, in order. If they are copies of one state,
+/// the time grows with the changes between them, and only logarithmically with the number of keys.
+pub fn changed_keys<'a>(old: &'a NodeState, new: &'a NodeState) -> impl Iterator<Item = &'a str> {
+    let read = |entry: Option<&'a Entry>| Some(&entry.filter(|entry| entry.value.is_readable())?.value.value);
+    let changed = old.by_key.differences(&new.by_key).filter(move |(old, new)| read(*old) != read(*new));
+    changed.filter_map(|(old, new)| Some(&*old.or(new)?.key))
+}
+
 /// Returns the entries with versions in `(from, up_to]`.
 fn between(tree: &Tree<ByVersion>, from: u64, up_to: u64) -> impl Iterator<Item = &Arc<Entry>> {
     let entries = if from < up_to { Some(tree.iter_from(&(from + 1))) } else { None };

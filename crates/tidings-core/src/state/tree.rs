@@ -2,6 +2,8 @@
 //!
 //! It is our own because `imbl` needs `std` and has another licence, and `rpds` allocates a node for each entry.
 
+mod differences;
+
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;

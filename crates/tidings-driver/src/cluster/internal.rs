@@ -50,7 +50,8 @@ pub fn dismiss<R>(cluster: &Cluster<R>, id: &NodeId) {
 
 /// Like `group(condition).keys(keys).ignore_other_keys().hold(hold)`, for a condition that requires one of the
 /// `keys` that begin with `prefix`. Members that never had such a key cost the group nothing, since the node indexes
-/// all keys under `prefix`. For tidings-services, which has a group for each service.
+/// all keys under `prefix`. Its lists keep only the `keys` current. For tidings-services, which has a group for each
+/// service.
 pub fn indexed_group<'a, R>(
     cluster: &Cluster<R>,
     prefix: &str,

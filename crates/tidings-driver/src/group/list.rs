@@ -1,9 +1,9 @@
 //! The immutable list that a group publishes.
 
+use std::fmt;
 use std::hash::RandomState;
 use std::ops::Index;
 use std::sync::Arc;
-use std::{fmt, slice};
 
 use arc_swap::Guard;
 use indexmap::IndexSet;
@@ -11,23 +11,27 @@ use litemap::LiteMap;
 use tidings_core::Member;
 use tidings_core::internal::{Candidates, compact};
 
-#[derive(Default)]
+use super::backends::Decision;
+use super::members::{MemberIter, Members};
+use super::placement::Placement;
+
+#[derive(Clone, Default)]
 pub(super) struct List {
     /// In order of name.
-    members: Vec<Arc<Member>>,
+    members: Members,
     /// Their names, in the same order. Lists share them until a member comes or goes.
     names: Arc<IndexSet<Box<str>, RandomState>>,
-    held: Vec<Arc<Member>>,
+    /// The position of this node.
+    own: Option<usize>,
+    held: Members,
     is_rejoining: bool,
+    /// Lists share this while they differ only in keys that the group has not chosen.
+    edition: Arc<()>,
 }
 
 impl List {
-    pub(super) fn new(
-        live: &LiteMap<Arc<str>, Arc<Member>>,
-        held: &[Arc<Member>],
-        is_rejoining: bool,
-        previous: &List,
-    ) -> List {
+    pub(super) fn new(live: &LiteMap<Arc<str>, Arc<Member>>, decision: &Decision, own: &str, previous: &List) -> List {
+        let Decision { held, is_rejoining, .. } = decision;
         let mut named: Vec<(&str, &Arc<Member>)> = live.iter().map(|(name, member)| (&**name, member)).collect();
         if !held.is_empty() {
             named.extend(held.iter().map(|member| (member.name(), member)));
@@ -42,22 +46,55 @@ impl List {
         };
         debug_assert_eq!(names.len(), named.len(), "a member is both live and held");
 
-        let members = named.into_iter().map(|(_, member)| Arc::clone(member)).collect();
-        List { members, names, held: held.to_vec(), is_rejoining }
+        List {
+            members: Members::new(&Vec::from_iter(named.into_iter().map(|(_, member)| Arc::clone(member)))),
+            own: names.get_index_of(own),
+            names,
+            held: Members::new(held),
+            is_rejoining: *is_rejoining,
+            edition: Arc::default(),
+        }
+    }
+
+    /// Returns this list with newer states of live members.
+    pub(super) fn replacing(&self, members: Vec<Arc<Member>>, is_new_edition: bool) -> List {
+        let mut list = self.clone();
+        for member in members {
+            if let Some(position) = self.names.get_index_of(member.name()) {
+                list.members.replace(position, member);
+            }
+        }
+        if is_new_edition {
+            list.edition = Arc::default();
+        }
+        list
+    }
+
+    pub(super) fn is_same_edition(&self, other: &List) -> bool {
+        Arc::ptr_eq(&self.edition, &other.edition)
     }
 }
 
 /// The members of a [`Group`](crate::Group) at one moment, in order of name. The list never changes, and keeping it
 /// blocks nothing. `list[position]` returns a member, for example for round-robin.
 ///
-/// Each [`Member`] is as old as the last change of its liveness, its id or a [chosen key](crate::Group::keys). For
-/// fields that change all the time, such as `silent_for`, call [`Cluster::member`](crate::Cluster::member).
+/// Each live [`Member`] has the values of all its keys at that moment, and a held one those at its end. For fields that
+/// change all the time, such as `silent_for`, call [`Cluster::member`](crate::Cluster::member).
 pub struct MemberList(Guard<Arc<List>>);
 
 impl MemberList {
     #[inline]
     pub(super) fn new(list: Guard<Arc<List>>) -> MemberList {
         MemberList(list)
+    }
+
+    pub(super) fn is_same_edition(&self, other: &MemberList) -> bool {
+        self.0.is_same_edition(&other.0)
+    }
+
+    /// This node, if it is listed.
+    pub(super) fn own(&self) -> Option<&Member> {
+        self.0.own.map(|position| &self[position])
     }
 
     /// The number of members.
@@ -71,13 +108,13 @@ impl MemberList {
     #[must_use]
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.0.members.is_empty()
+        self.len() == 0
     }
 
     /// The members, in order of name.
     #[inline]
     pub fn iter(&self) -> MemberIter<'_> {
-        MemberIter(self.0.members.iter())
+        self.0.members.iter()
     }
 
     /// Looks up a member by name, in constant time.
@@ -90,7 +127,7 @@ impl MemberList {
     /// The members that are listed only because the group [holds](crate::Group::hold) them. They are those for which
     /// [`Member::is_live`] is `false`.
     pub fn held(&self) -> MemberIter<'_> {
-        MemberIter(self.0.held.iter())
+        self.0.held.iter()
     }
 
     /// Returns whether the list may be empty only because this node restarted while it was cut off. Keep using what you
@@ -104,7 +141,8 @@ impl MemberList {
         self.0.is_rejoining && self.is_empty()
     }
 
-    /// Returns whether both come from the same refresh of the same group. Use it to keep what you derive from a list.
+    /// Returns whether both come from the same refresh of the same group. Use it to keep what you derive from a list: a
+    /// new value of any key makes another list.
     #[must_use]
     #[inline]
     pub fn is_same(&self, other: &MemberList) -> bool {
@@ -141,8 +179,7 @@ impl MemberList {
     }
 
     /// Like [`owners_weighted`](MemberList::owners_weighted), but no two owners publish the same value in the key
-    /// `distinct`, such as their zone. A member without that key owns nothing. If the group
-    /// [chooses keys](crate::Group::keys), include this one and those that `weight` reads.
+    /// `distinct`, such as their zone. A member without that key owns nothing.
     #[must_use]
     pub fn owners_distinct(
         &self,
@@ -154,9 +191,18 @@ impl MemberList {
         self.candidates().owners_distinct(key.as_ref(), count, distinct, weight)
     }
 
+    /// Places each key on `copies` members. The result says whether a key is this node's, how to hand a key over, and
+    /// whether the owners have changed.
+    #[inline]
+    pub fn placement(self, copies: usize) -> Placement {
+        Placement::new(self, copies)
+    }
+
     #[inline]
     fn candidates(&self) -> Candidates<impl Iterator<Item = (&[u8], &Member)>> {
-        Candidates(self.0.names.iter().map(|name| name.as_bytes()).zip(self))
+        let List { members, names, .. } = &**self.0;
+        let named = members.chunks().flat_map(|(first, chunk)| names[first..].iter().zip(chunk));
+        Candidates(named.map(|(name, member)| (name.as_bytes(), &**member)))
     }
 }
 
@@ -190,36 +236,3 @@ impl fmt::Debug for MemberList {
         f.debug_map().entries(self.iter().map(|member| (member.name(), member.liveness))).finish()
     }
 }
-
-/// An iterator over members of a [`MemberList`].
-#[derive(Clone, Debug)]
-#[must_use = "an iterator that is dropped reads nothing"]
-pub struct MemberIter<'a>(slice::Iter<'a, Arc<Member>>);
-
-impl<'a> Iterator for MemberIter<'a> {
-    type Item = &'a Member;
-
-    #[inline]
-    fn next(&mut self) -> Option<&'a Member> {
-        self.0.next().map(Arc::as_ref)
-    }
-
-    #[inline]
-    fn nth(&mut self, position: usize) -> Option<&'a Member> {
-        self.0.nth(position).map(Arc::as_ref)
-    }
-
-    #[inline]
-    fn size_hint(&self) -> (usize, Option<usize>) {
-        self.0.size_hint()
-    }
-}
-
-impl DoubleEndedIterator for MemberIter<'_> {
-    #[inline]
-    fn next_back(&mut self) -> Option<Self::Item> {
-        self.0.next_back().map(Arc::as_ref)
-    }
-}
-
-impl ExactSizeIterator for MemberIter<'_> {}

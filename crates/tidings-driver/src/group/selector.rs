@@ -3,7 +3,8 @@
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use tidings_core::{Member, NodeState};
+use tidings_core::internal::changed_keys;
+use tidings_core::{Member, RESERVED_PREFIX};
 use tracing::{Span, warn};
 
 use crate::node::stale::{Interest, covers};
@@ -64,6 +65,13 @@ impl Selector {
         interest
     }
 
+    /// Like [`interest`](Selector::interest), for a group, which also shows the keys that it ignores. The readers of an
+    /// indexed group use only its chosen keys.
+    pub(crate) fn interest_of_group(&self) -> Interest {
+        let interest = self.interest();
+        Interest { follows_writers: self.ignores_other_keys && interest.indexed_prefix.is_none(), ..interest }
+    }
+
     /// Returns whether a member's id or a chosen key differs between two of its states.
     pub(crate) fn is_updated(&self, old: &Member, new: &Member) -> bool {
         if old.id != new.id {
@@ -73,16 +81,18 @@ impl Selector {
             return false;
         }
 
-        let differ_under = |prefix: &str| values(&old.state, prefix).ne(values(&new.state, prefix));
+        let changed = || changed_keys(&old.state, &new.state);
         let Some(Interest { keys, prefixes, .. }) = &self.chosen else {
-            return !self.ignores_other_keys && differ_under("");
+            return !self.ignores_other_keys && changed().any(|key| is_under("", key));
         };
-        keys.iter().any(|key| old.get(key) != new.get(key)) || prefixes.iter().any(|prefix| differ_under(prefix))
+        keys.iter().any(|key| old.get(key) != new.get(key))
+            || (!prefixes.is_empty() && changed().any(|key| prefixes.iter().any(|prefix| is_under(prefix, key))))
     }
 }
 
-fn values<'a>(state: &'a NodeState, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Arc<str>)> {
-    state.iter_prefix(prefix).filter(move |(key, _)| covers(prefix, key)).map(|(key, held)| (key, &held.value))
+/// Only a reserved prefix chooses reserved keys.
+fn is_under(prefix: &str, key: &str) -> bool {
+    covers(prefix, key) && key.starts_with(RESERVED_PREFIX) == prefix.starts_with(RESERVED_PREFIX)
 }
 
 /// Returns whether two states belong to the same process. Compares runs, because a move changes the id and a restart

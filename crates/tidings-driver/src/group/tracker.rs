@@ -2,6 +2,8 @@
 //!
 //! A refresh reads the stale members under the node's lock, runs the condition outside it, and publishes a new list
 //! under the roster's lock. That lock is taken before the node's, never after it.
+//!
+//! Writes of keys that a group ignores cause no refresh. The next `load` fetches them, so they cost nothing until then.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,12 +13,12 @@ use std::task::Waker;
 
 use arc_swap::ArcSwap;
 use event_listener::Event;
-use litemap::LiteMap;
-use tidings_core::{Instant, Member};
+use tidings_core::{Instant, Member, NodeId};
 use tracing::error;
 
-use super::backends::{Backends, Decision, with_former_keys};
+use super::backends::with_former_keys;
 use super::list::{List, MemberList};
+use super::roster::Roster;
 use super::selector::Selector;
 use super::survey::{Sighting, Survey};
 use super::task::{Alarm, Groups};
@@ -34,7 +36,7 @@ pub(super) struct Tracker {
     pub(super) shared: Arc<Shared>,
     pub(super) groups: Arc<Groups>,
     pub(super) selector: Selector,
-    /// Notified after each new list.
+    /// Notified after each new edition of the list.
     pub(super) published: Event,
     list: ArcSwap<List>,
     /// How many lists were published.
@@ -42,6 +44,8 @@ pub(super) struct Tracker {
     pub(super) observer: Observer,
     /// How many of the observer's own changes the list includes.
     own_changes: AtomicU64,
+    /// How many of the observer's writes the list includes.
+    writes: AtomicU64,
     alarm: Arc<Alarm>,
     /// Held during a refresh, so that surveys are applied in order.
     refreshing: Mutex<()>,
@@ -56,32 +60,6 @@ struct OwnState {
     now: Instant,
 }
 
-#[derive(Default)]
-struct Roster {
-    live: LiteMap<Arc<str>, Arc<Member>>,
-    /// Empty unless the group holds.
-    backends: Backends,
-    decision: Decision,
-}
-
-impl Roster {
-    /// Updates the live members, and returns whether they changed.
-    fn observe(&mut self, selector: &Selector, sighting: &Sighting) -> bool {
-        let Some(new) = sighting.matching().filter(|member| member.is_live()) else {
-            return self.live.remove(&sighting.name).is_some();
-        };
-        if let Some(old) = self.live.get(&sighting.name)
-            && old.run == new.run
-            && old.liveness == new.liveness
-            && !selector.is_updated(old, new)
-        {
-            return false;
-        }
-        self.live.insert(Arc::clone(&sighting.name), Arc::clone(new));
-        true
-    }
-}
-
 impl Tracker {
     /// Computes the first list on the calling thread, and hands the group to the node's task.
     pub(super) fn start(shared: &Arc<Shared>, groups: &Arc<Groups>, selector: Selector) -> Arc<Tracker> {
@@ -91,8 +69,9 @@ impl Tracker {
             published: Event::new(),
             list: ArcSwap::default(),
             lists: AtomicU64::new(0),
-            observer: shared.bus.observers.add(selector.interest()),
+            observer: shared.bus.observers.add(selector.interest_of_group()),
             own_changes: AtomicU64::new(0),
+            writes: AtomicU64::new(u64::MAX),
             alarm: groups.alarm(),
             refreshing: Mutex::default(),
             has_panicked: AtomicBool::new(false),
@@ -110,6 +89,8 @@ impl Tracker {
         self.selector.warn_if_keys_are_missing(&self.shared.span);
         if self.lacks_own_change() && !IS_IN_CONDITION.get() {
             self.refresh_own();
+        } else if self.writes.load(Ordering::Acquire) < self.observer.writes() {
+            self.refresh_other_keys();
         }
         self.last_list()
     }
@@ -144,8 +125,14 @@ impl Tracker {
     fn refresh_own(&self) {
         // The node's stop counts as a change, so the first `load` after it comes here.
         self.groups.warn_if_abandoned(&self.shared.span);
+        let writes = self.observer.writes();
         let own = self.read_own();
-        self.apply(&mut self.roster(), Some(own), |_| false);
+        self.apply(&mut self.roster(), writes, Some(own), |_| {});
+    }
+
+    #[cold]
+    fn refresh_other_keys(&self) {
+        self.apply(&mut self.roster(), u64::MAX, None, |_| {});
     }
 
     fn read_own(&self) -> OwnState {
@@ -157,19 +144,42 @@ impl Tracker {
         OwnState { sighting, changes, now }
     }
 
-    /// Publishes at most one list for this node's state and for `update`, which returns whether it changed anything.
-    fn apply(&self, roster: &mut Roster, own: Option<OwnState>, update: impl FnOnce(&mut Roster) -> bool) {
+    /// Publishes at most one list for this node's state, for `update`, and for the keys that the group ignores. The
+    /// first two were read after the observer had counted `read_after` writes.
+    fn apply(&self, roster: &mut Roster, read_after: u64, own: Option<OwnState>, update: impl FnOnce(&mut Roster)) {
         let own = own.filter(|own| own.changes >= self.own_changes.load(Ordering::Acquire));
-        let mut has_changed = false;
         if let Some(own) = &own {
             roster.backends.observe_own(own.sighting.is_match, own.now);
-            has_changed = roster.observe(&self.selector, &own.sighting);
+            roster.observe(&self.selector, &own.sighting);
         }
-        if update(roster) || has_changed {
-            self.publish(roster);
+        update(roster);
+
+        // A `load` may have fetched newer values while the condition ran, and the older ones must not replace them.
+        let (included, writes) = (read_after.min(self.writes.load(Ordering::Acquire)), self.observer.writes());
+        if included < writes {
+            self.fetch_other_keys(roster, included);
         }
+
+        self.publish(roster);
+        self.writes.store(writes, Ordering::Release);
         if let Some(own) = own {
             self.own_changes.store(own.changes, Ordering::Release);
+        }
+    }
+
+    /// Reads the listed members that have written since the observer had counted `included` writes.
+    fn fetch_other_keys(&self, roster: &mut Roster, included: u64) {
+        let writers = self.observer.writers_since(included);
+        let names: Vec<&str> = match &writers {
+            Some(writers) => writers.iter().map(NodeId::name).filter(|name| roster.live.contains_key(*name)).collect(),
+            None => roster.live.keys().map(|name| &**name).collect(),
+        };
+        if names.is_empty() {
+            return;
+        }
+        let members = self.shared.read(|node, now| Vec::from_iter(names.iter().filter_map(|it| node.member(now, it))));
+        for member in members {
+            roster.take_other_keys(&self.selector, member);
         }
     }
 
@@ -178,6 +188,7 @@ impl Tracker {
         let _refreshing = self.refreshing.lock().unwrap_or_else(PoisonError::into_inner);
         self.alarm.reset();
         let waker = Waker::from(Arc::clone(&self.alarm));
+        let writes = self.observer.writes();
         let mut survey =
             self.shared.read_liveness(|node, liveness, now| Survey::new(node, liveness, now, &self.observer, &waker));
 
@@ -195,15 +206,13 @@ impl Tracker {
             survey.others.extend(forgotten);
         }
 
-        self.apply(&mut roster, own, |roster| {
-            let mut has_changed = false;
+        self.apply(&mut roster, writes, own, |roster| {
             for sighting in &survey.others {
-                has_changed |= roster.observe(&self.selector, sighting);
+                roster.observe(&self.selector, sighting);
             }
             if !self.selector.hold.is_zero() {
-                has_changed |= self.review_hold(roster, &survey);
+                self.review_hold(roster, &survey);
             }
-            has_changed
         });
 
         let ask = roster.decision.ask.take();
@@ -214,14 +223,14 @@ impl Tracker {
         }
     }
 
-    /// Decides again which members to hold, if anything suggests it. Returns whether the list must change.
-    fn review_hold(&self, roster: &mut Roster, survey: &Survey) -> bool {
+    /// Decides again which members to hold, if anything suggests it.
+    fn review_hold(&self, roster: &mut Roster, survey: &Survey) {
         let mut is_due = survey.is_complete || roster.decision.review_at.is_some_and(|at| at <= survey.now);
         for sighting in &survey.others {
             is_due |= roster.backends.observe(&self.selector, sighting, survey.now);
         }
         if !is_due {
-            return false;
+            return;
         }
         if !roster.backends.has_decided
             && let Some(chosen) = &self.selector.chosen
@@ -235,12 +244,8 @@ impl Tracker {
             let lacks_first_keys = |name: &str| liveness.lacks_first_keys(name, node, now);
             roster.backends.await_keys(self.selector.hold, survey.now, lacks_first_keys);
         });
-        let new = roster.backends.decide(self.selector.hold, survey);
-        let old = &roster.decision;
-        let has_changed = old.is_rejoining != new.is_rejoining
-            || old.held.iter().map(Arc::as_ptr).ne(new.held.iter().map(Arc::as_ptr));
-        roster.decision = new;
-        has_changed
+        let decision = roster.backends.decide(self.selector.hold, survey);
+        roster.decide(decision);
     }
 
     /// Runs the condition, if the member is live or could be held.
@@ -279,12 +284,17 @@ impl Tracker {
         result.unwrap_or(false)
     }
 
-    fn publish(&self, roster: &Roster) {
-        let Decision { held, is_rejoining, .. } = &roster.decision;
-        let list = List::new(&roster.live, held, *is_rejoining, &self.list.load());
-        self.list.store(Arc::new(list));
+    fn publish(&self, roster: &mut Roster) {
+        let old = self.list.load();
+        let Some(new) = roster.next_list(&old, self.shared.id.name()) else { return };
+        let is_new_edition = !new.is_same_edition(&old);
+        drop(old);
+
+        self.list.store(Arc::new(new));
         self.lists.fetch_add(1, Ordering::Release);
-        self.published.notify(usize::MAX);
+        if is_new_edition {
+            self.published.notify(usize::MAX);
+        }
     }
 
     fn roster(&self) -> MutexGuard<'_, Roster> {

@@ -4,6 +4,7 @@
 //! named other keys.
 
 mod key_index;
+mod writers;
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -16,6 +17,7 @@ use tidings_core::internal::{compact, shared_map};
 use tidings_core::{EventKind, Instant, Node, NodeId};
 
 use crate::node::stale::key_index::KeyIndex;
+use crate::node::stale::writers::Writers;
 
 /// The most ids that are kept for one observer. Beyond that, the observer looks at all members.
 const MAX_IDS: usize = 1024;
@@ -53,6 +55,8 @@ pub(crate) struct Interest {
     pub(crate) member: Option<String>,
     /// Another member matters only once it has published one of the `keys` that begin with this.
     pub(crate) indexed_prefix: Option<String>,
+    /// Writes of other keys make nobody stale, but the observer asks for their [writers](Observer::writers_since).
+    pub(crate) follows_writers: bool,
 }
 
 impl Interest {
@@ -80,6 +84,7 @@ pub(crate) struct Observer {
     observers: Observers,
     number: u64,
     own_changes: Arc<AtomicU64>,
+    writes: Arc<AtomicU64>,
 }
 
 impl Observer {
@@ -124,6 +129,17 @@ impl Observer {
     #[inline]
     pub(crate) fn own_changes(&self) -> u64 {
         self.own_changes.load(Ordering::Acquire)
+    }
+
+    /// Returns a count of all members' writes, or 0 if the observer does not follow writers. Takes no lock.
+    #[inline]
+    pub(crate) fn writes(&self) -> u64 {
+        self.writes.load(Ordering::Acquire)
+    }
+
+    /// Returns who has written since [`writes`](Observer::writes) returned `count`. `None` stands for anybody.
+    pub(crate) fn writers_since(&self, count: u64) -> Option<BTreeSet<NodeId>> {
+        self.observers.lock().writers.since(count)
     }
 }
 
@@ -172,6 +188,7 @@ struct Registry {
     unindexed: BTreeSet<u64>,
     /// While the index does not cover an observer's prefix, everyone is stale for that observer.
     index: KeyIndex,
+    writers: Writers,
     next_number: u64,
     is_closed: bool,
 }
@@ -211,6 +228,9 @@ impl Registry {
             return interested.filter_map(|number| self.entries.get_mut(number)?.mark(id, is_own)).collect();
         };
 
+        if covers("", key) {
+            self.writers.note(id);
+        }
         self.index.insert(id.name(), key);
         if self.index.is_overgrown() {
             return self.mark_everyone();
@@ -259,8 +279,9 @@ impl Observers {
         let mut registry = self.lock();
         let number = registry.next_number;
         registry.next_number += 1;
+        let writes = if entry.interest.follows_writers { registry.writers.follow() } else { Arc::default() };
         registry.insert(number, entry);
-        Observer { observers: self.clone(), number, own_changes }
+        Observer { observers: self.clone(), number, own_changes, writes }
     }
 
     /// Marks the members that `event` concerns as stale. `own` is this node's id.

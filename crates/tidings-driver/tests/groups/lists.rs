@@ -44,7 +44,7 @@ fn load_shows_own_writes_at_once_and_keeps_the_last_list() {
 }
 
 #[test]
-fn only_chosen_keys_cause_a_new_list() {
+fn only_chosen_keys_end_a_wait_for_a_new_list() {
     let mut world = World::new("a");
     let group = world.node("proxy").group(serves).keys(["service"]).key_prefix("tag.");
     for (key, is_new) in [("load", false), ("service", true), ("tag.zone", true), ("mode", true)] {
@@ -90,6 +90,26 @@ fn group_places_keys_as_a_snapshot_does() {
             ids(snapshot.owners_distinct(&key, count, "zone", weight))
         );
     }
+}
+
+#[test]
+fn long_list_takes_a_new_value_at_any_position() {
+    let all = Vec::from_iter((10..44).map(|number| number.to_string()));
+    let mut world = World::new(&all.join(" "));
+    let group = world.node("proxy").group(serves);
+    let first = group.load();
+    for name in ["10", "41", "42", "43"] {
+        world.set(name, "load", name);
+    }
+    world.run(3);
+
+    let list = group.load();
+    assert_eq!(Vec::from_iter(list.iter().rev().filter_map(|member| member.get("load"))), ["43", "42", "41", "10"]);
+    assert!(first.iter().all(|member| member.get("load").is_none()));
+    assert!(all.iter().enumerate().all(|(at, name)| list[at].name() == name && list.get(name) == list.iter().nth(at)));
+    let snapshot = world.node("proxy").snapshot();
+    let names = |owners: Vec<&Member>| Vec::from_iter(owners.into_iter().map(|owner| owner.name().to_owned()));
+    assert_eq!(names(list.owners("key", 34)), names(snapshot.owners_where("key", 34, serves)));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The tree against a `BTreeMap`, its copies, and its form.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
 use proptest::prelude::*;
@@ -111,6 +111,13 @@ proptest! {
                 prop_assert_eq!(tree.get(&version), map.get(&version));
                 prop_assert!(tree.iter_from(&version).eq(map.range(version..).map(|(_, entry)| entry)));
             }
+        }
+        for ((left, left_map), (right, right_map)) in copies.iter().zip(copies.iter().cycle().skip(1)) {
+            let places = BTreeSet::from_iter(left_map.keys().chain(right_map.keys()));
+            let pairs = places.into_iter().map(|place| (left_map.get(place), right_map.get(place)));
+            let unshared = pairs.filter(|(left, right)| left.map(Arc::as_ptr) != right.map(Arc::as_ptr));
+            let expected = unshared.map(|(left, right)| (left.map(Arc::as_ref), right.map(Arc::as_ref)));
+            prop_assert!(left.differences(right).eq(expected));
         }
     }
 }

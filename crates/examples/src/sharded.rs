@@ -12,11 +12,10 @@ mod server;
 pub use client::Client;
 pub use server::serve;
 
-/// The key in which a server publishes the address of its gRPC port.
-const ADDRESS: &str = "grpc";
-/// A draining server sets this key to `MAINTENANCE`, so that it gets no more calls.
-const MODE: &str = "mode";
-const MAINTENANCE: &str = "maintenance";
+/// The service that the servers offer.
+const SERVICE: &str = "store";
+/// An offer publishes its address in this key, until it drains.
+const ADDRESS: &str = "service.store";
 
 #[allow(unreachable_pub, missing_docs, unused_qualifications, clippy::all, reason = "generated")]
 mod rpc {

@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::env;
 use std::error::Error;
 use std::io;
-use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, put};
 use axum::{Json, Router};
+use tidings_services::Services;
 use tidings_tokio::{Cluster, WriteError};
 use tokio::net::TcpListener;
 
@@ -64,7 +64,7 @@ fn asked_to_end() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Serves HTTP until the process gets a stop signal, then leaves the cluster.
+/// Serves HTTP until the process gets a stop signal, then drains and leaves the cluster.
 async fn serve(cluster: Cluster, listener: TcpListener) -> io::Result<()> {
     let app = Router::new()
         .route("/members", get(members))
@@ -72,13 +72,14 @@ async fn serve(cluster: Cluster, listener: TcpListener) -> io::Result<()> {
         .route("/keys/{key}/{value}", put(set))
         .with_state(cluster.clone());
     let asked = asked_to_end()?;
-    let end = async move {
+    let offer = Services::new(&cluster).offer("keys", listener.local_addr()?).map_err(io::Error::other)?;
+    let drained = async move {
         asked.await;
-        cluster.leave().await;
-        // Some members learn of the leave a moment later, and send requests here until then.
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        offer.drain("stopping").await;
     };
-    axum::serve(listener, app).with_graceful_shutdown(end).await
+    axum::serve(listener, app).with_graceful_shutdown(drained).await?;
+    cluster.leave().await;
+    Ok(())
 }
 
 #[tokio::main]
@@ -97,6 +98,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
 #[cfg(unix)]
 #[tokio::test]
 async fn http_example_leaves_its_cluster_on_sigterm() -> Result<(), Box<dyn Error>> {
+    use std::time::Duration;
+
     use tidings_tokio::Liveness;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpStream;

@@ -62,8 +62,8 @@ async fn work<R: Runtime>(cluster: Cluster<R>, store: Store) {
 
     while cluster.is_running() {
         let members = group.load();
-        for key in KEYS.into_iter().filter(|key| members.owners(key, 1).iter().any(|owner| owner.name() == token.name))
-        {
+        let placement = members.clone().placement(1);
+        for key in KEYS.into_iter().filter(|key| placement.is_mine(key)) {
             if !store.write(key, &token, "served") {
                 store.claim(key, &token);
             }

@@ -4,6 +4,7 @@ mod arguments;
 mod changes;
 mod conformance;
 mod groups;
+mod handover_page;
 mod joining;
 mod mistakes;
 mod plaintext;

@@ -1,4 +1,4 @@
-//! The Rust code of `docs/services.md`. A test in `xtask` checks that both copies match.
+//! The Rust code of `docs/services.md`, except for the handover. A test in `xtask` checks that both copies match.
 #![allow(clippy::print_stdout, dead_code, reason = "the code only has to compile")]
 
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use tidings_services::Services;
-use tidings_tokio::{Change, Cluster, Member, WriteError};
+use tidings_tokio::{Change, Cluster, Member};
 
 fn connect(member: &Member) -> String {
     member.name().to_owned()
@@ -16,10 +16,6 @@ fn connect(member: &Member) -> String {
 async fn serve_until_told_to_stop() {}
 
 async fn stop_serving() {}
-
-async fn hand_over(_: &Cluster) -> Result<(), WriteError> {
-    Ok(())
-}
 
 async fn offer_and_find(node: &Cluster, listener: &TcpListener, turn: usize) -> Result<(), Box<dyn Error>> {
     let services = Services::new(node);
@@ -40,6 +36,22 @@ async fn offer_and_find(node: &Cluster, listener: &TcpListener, turn: usize) -> 
     Ok(())
 }
 
+/// From `docs/library.md`.
+#[cfg(unix)]
+async fn stop_on_a_signal(node: &Cluster, offer: &tidings_services::Offer) -> std::io::Result<()> {
+    use tokio::signal::unix::{SignalKind, signal};
+
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        _ = tokio::signal::ctrl_c() => {}
+        _ = terminate.recv() => {}
+    }
+    offer.drain("stopping").await; // go on serving meanwhile
+    stop_serving().await;
+    node.leave().await;
+    Ok(())
+}
+
 async fn zones(services: &Services, listener: &TcpListener) -> Result<usize, Box<dyn Error>> {
     // A server offers one address under several names.
     let address = listener.local_addr()?;
@@ -54,18 +66,18 @@ async fn zones(services: &Services, listener: &TcpListener) -> Result<usize, Box
     Ok(instances.len())
 }
 
-async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize) -> Result<(), WriteError> {
-    let serves = |member: &Member| member.get("grpc").is_some() && member.get("mode") != Some("maintenance");
+async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize) {
+    let serves = |member: &Member| member.get("service.orders").is_some() && member.get("mode") != Some("maintenance");
     let hour = Duration::from_secs(3600);
-    let servers = node.group(serves).keys(["grpc", "mode"]).ignore_other_keys().hold(hour);
+    let servers = node.group(serves).keys(["service.orders", "mode"]).ignore_other_keys().hold(hour);
 
     // For each request:
     let members = servers.load();
     if !members.is_empty() {
-        println!("call {:?}", members[turn % members.len()].get("grpc"));
+        println!("call {:?}", members[turn % members.len()].get("service.orders"));
     }
 
-    let mut changes = node.changes(serves).keys(["grpc"]).hold(hour);
+    let mut changes = node.changes(serves).keys(["service.orders"]).hold(hour);
     while let Some(change) = changes.next().await {
         match change {
             Change::Added(new) | Change::Updated { new, .. } => pool.insert(new.name().to_owned(), connect(&new)),
@@ -73,15 +85,11 @@ async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize)
         };
     }
 
-    let stores = node.group(serves);
-    for owner in stores.load().owners("user:42", 2) {
-        println!("{} has a copy", owner.name());
-    }
+    let stores = node.group(|member| member.get("service.store").is_some());
 
-    node.set("mode", "maintenance")?;
-    tokio::time::sleep(Duration::from_secs(2)).await; // go on serving until all know
-    stop_serving().await;
-    hand_over(node).await?;
-    node.leave().await;
-    Ok(())
+    // For each request:
+    let placement = stores.load().placement(2);
+    for owner in placement.owners("user:42") {
+        println!("{} has a copy, at {:?}", owner.name(), owner.get("service.store"));
+    }
 }

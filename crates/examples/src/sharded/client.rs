@@ -6,17 +6,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::try_join_all;
 use tidings_driver::core::NodeId;
-use tidings_driver::{Cluster, Member, MemberList, Runtime};
+use tidings_driver::{Cluster, Member, MemberList, Placement, Runtime};
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
+use super::ADDRESS;
 use super::rpc::store_client::StoreClient;
 use super::rpc::{Entries, Entry};
-use super::{ADDRESS, MAINTENANCE, MODE};
 use crate::Connect;
 
-const REPLICAS: usize = 2;
+const COPIES: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a client keeps calling its last servers if gossip fails. They pass on the keys that they do not own.
 const HOLD: Duration = Duration::from_secs(3600);
@@ -24,7 +24,8 @@ const HOLD: Duration = Duration::from_secs(3600);
 /// The servers that accept calls, with a gRPC client for each.
 pub(super) struct Servers {
     members: MemberList,
-    pub(super) by_name: BTreeMap<String, StoreClient<Channel>>,
+    pub(super) placement: Placement,
+    by_name: BTreeMap<String, StoreClient<Channel>>,
 }
 
 impl Servers {
@@ -34,17 +35,13 @@ impl Servers {
         connect: Connect,
         hold: Duration,
     ) -> watch::Receiver<Arc<Servers>> {
-        let serves = |member: &Member| endpoint(member).is_some() && member.get(MODE) != Some(MAINTENANCE);
-        let group = cluster.group(serves).keys([ADDRESS, MODE]).ignore_other_keys().hold(hold);
+        let group = cluster.group(|member| endpoint(member).is_some()).keys([ADDRESS]).ignore_other_keys().hold(hold);
         let mut seen = group.load();
         let (sender, servers) = watch::channel(Arc::new(Servers::new(&seen, None, connect)));
 
         tokio::spawn(async move {
             while let Some(members) = group.changed(&seen).await {
-                // A suspicion also causes a new list, but moves no key.
-                if members.iter().map(identity).ne(seen.iter().map(identity)) {
-                    sender.send_modify(|servers| *servers = Arc::new(Servers::new(&members, Some(servers), connect)));
-                }
+                sender.send_modify(|servers| *servers = Arc::new(Servers::new(&members, Some(servers), connect)));
                 seen = members;
             }
         });
@@ -60,11 +57,11 @@ impl Servers {
             _ => Some(StoreClient::new(connect(&endpoint(member)?))),
         };
         let by_name = members.iter().filter_map(|member| Some((member.name().to_owned(), client(member)?))).collect();
-        Servers { members: members.clone(), by_name }
+        Servers { members: members.clone(), placement: members.clone().placement(COPIES), by_name }
     }
 
-    pub(super) fn owners(&self, key: &str) -> Result<Vec<&str>, Status> {
-        let owners = self.members.owners(key, REPLICAS);
+    fn owners(&self, key: &str) -> Result<Vec<&str>, Status> {
+        let owners = self.placement.owners(key);
         if owners.is_empty() {
             return Err(Status::unavailable("no server is live"));
         }

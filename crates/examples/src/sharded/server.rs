@@ -7,26 +7,29 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use futures_util::future::try_join_all;
-use tidings_driver::{Cluster, Runtime};
+use tidings_driver::{Cluster, Placement, Runtime};
+use tidings_services::Services;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status};
 use tower::BoxError;
 
+use super::SERVICE;
 use super::client::Servers;
 use super::rpc::store_server::{Store, StoreServer};
 use super::rpc::{Entries, Entry};
-use super::{ADDRESS, MAINTENANCE, MODE};
 use crate::Connect;
 
 const BATCH: usize = 500;
 const PAUSE: Duration = Duration::from_millis(100);
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often all keys are sent again. That replaces a copy that was lost with a server that this one never listed.
+const REPAIR_INTERVAL: Duration = Duration::from_mins(10);
 
-/// Serves `incoming` and publishes `address` for clients. When `stop` completes, drains and leaves the cluster.
+/// Serves `incoming` and offers `address` to clients. When `stop` completes, drains and leaves the cluster.
 pub async fn serve<R: Runtime>(
     cluster: Cluster<R>,
     address: String,
@@ -37,26 +40,24 @@ pub async fn serve<R: Runtime>(
     let shard = Shard::default();
     // Servers decide who stores a key, so they hold no member that has ended.
     let servers = Servers::watch(&cluster, connect, Duration::ZERO);
-    let mut handover = Handover { name: cluster.name().to_owned(), shard: shard.clone(), servers };
-    cluster.set(ADDRESS, address)?;
+    let mut sender = Sender { shard: shard.clone(), servers, sent_all: None };
+    let offer = Services::new(&cluster).offer(SERVICE, address)?;
 
-    // 1. Publish that this server drains, and serve until the others know.
-    let announced = async {
+    // 1. Serve until the others know that this server drains.
+    let drained = async {
         stop.await;
-        if cluster.set(MODE, MAINTENANCE).is_ok() {
-            sleep(Duration::from_secs(2)).await;
-        }
+        offer.drain("stopping").await;
     };
     let server = Server::builder().http2_keepalive_interval(Some(Duration::from_secs(2)));
     tokio::select! {
         biased;
-        served = server.serve_with_incoming_shutdown(StoreServer::new(shard.clone()), incoming, announced) => served?,
-        () = async { loop { handover.complete().await; sleep(PAUSE).await } } => {}
+        served = server.serve_with_incoming_shutdown(StoreServer::new(shard.clone()), incoming, drained) => served?,
+        () = async { loop { sender.complete().await; sleep(PAUSE).await } } => {}
     }
 
-    // 2. No more writes can arrive, so hand everything over.
-    shard.lock().resend_all();
-    let handed_over = timeout(DRAIN_TIMEOUT, handover.complete()).await;
+    // 2. No more keys can arrive. Send all again, because others may have dropped theirs in favour of this server.
+    sender.sent_all = None;
+    let handed_over = timeout(HANDOVER_TIMEOUT, sender.complete()).await;
 
     // 3. Leave.
     cluster.leave().await;
@@ -71,12 +72,8 @@ struct Keys {
     entries: BTreeMap<String, Entry>,
     /// The keys that still have to be copied to their owners.
     unsent: BTreeSet<String>,
-}
-
-impl Keys {
-    fn resend_all(&mut self) {
-        self.unsent = self.entries.keys().cloned().collect();
-    }
+    /// The keys that have arrived since the current batch was read, with any value.
+    arrived: BTreeSet<String>,
 }
 
 impl Shard {
@@ -91,6 +88,7 @@ impl Store for Shard {
     async fn put(&self, request: Request<Entries>) -> Result<Response<()>, Status> {
         let mut keys = self.lock();
         for entry in request.into_inner().entries {
+            keys.arrived.insert(entry.key.clone());
             if keys.entries.get(&entry.key) < Some(&entry) {
                 keys.unsent.insert(entry.key.clone());
                 keys.entries.insert(entry.key.clone(), entry);
@@ -105,17 +103,19 @@ impl Store for Shard {
 }
 
 /// Copies this server's keys to their owners.
-struct Handover {
-    name: String,
+struct Sender {
     shard: Shard,
     servers: watch::Receiver<Arc<Servers>>,
+    /// For which owners and when all keys were last marked as unsent.
+    sent_all: Option<(Placement, Instant)>,
 }
 
-impl Handover {
+impl Sender {
     /// Completes when the current owners have all keys.
     async fn complete(&mut self) {
         loop {
-            let (servers, batch) = self.next_batch();
+            let servers = Arc::clone(&self.servers.borrow());
+            let batch = self.next_batch(&servers.placement);
             if batch.is_empty() {
                 return;
             }
@@ -125,32 +125,38 @@ impl Handover {
         }
     }
 
-    fn next_batch(&mut self) -> (Arc<Servers>, Vec<Entry>) {
-        let (servers, mut keys) = (self.servers.borrow_and_update(), self.shard.lock());
-        if servers.has_changed() {
-            keys.resend_all();
+    fn next_batch(&mut self, placement: &Placement) -> Vec<Entry> {
+        let mut keys = self.shard.lock();
+        let is_current =
+            |(earlier, at): &(Placement, Instant)| placement.has_same_owners(earlier) && at.elapsed() < REPAIR_INTERVAL;
+        if !self.sent_all.as_ref().is_some_and(is_current) {
+            keys.unsent = keys.entries.keys().cloned().collect();
+            self.sent_all = Some((placement.clone(), Instant::now()));
         }
-        (Arc::clone(&servers), keys.unsent.iter().take(BATCH).map(|key| keys.entries[key].clone()).collect())
+        keys.arrived.clear();
+        keys.unsent.iter().take(BATCH).map(|key| keys.entries[key].clone()).collect()
     }
 
     async fn send(&self, servers: &Servers, batch: Vec<Entry>) -> Result<(), Status> {
-        let mut by_owner = BTreeMap::<&str, Vec<Entry>>::new();
-        for entry in &batch {
-            for owner in servers.owners(&entry.key)?.into_iter().filter(|owner| *owner != self.name) {
-                by_owner.entry(owner).or_default().push(entry.clone());
-            }
-        }
-        try_join_all(by_owner.into_iter().map(|(owner, entries)| servers.put(owner, entries))).await?;
-
-        // A key is dropped only in favour of servers that rank higher for it, so two servers whose views differ never
-        // both drop it. A draining server has no rank, and keeps its keys to the end.
-        let (mut keys, has_rank) = (self.shard.lock(), servers.by_name.contains_key(&self.name));
+        let mut by_recipient = BTreeMap::<&str, Vec<Entry>>::new();
+        let mut sent = Vec::new();
         for entry in batch {
-            if keys.entries.get(&entry.key) == Some(&entry) {
+            let handover = servers.placement.handover(&entry.key).ok_or_else(|| Status::unavailable("no owner"))?;
+            for recipient in handover.recipients {
+                by_recipient.entry(recipient.name()).or_default().push(entry.clone());
+            }
+            sent.push((entry, handover.may_drop));
+        }
+        try_join_all(by_recipient.into_iter().map(|(recipient, entries)| servers.put(recipient, entries))).await?;
+
+        let mut keys = self.shard.lock();
+        for (entry, may_drop) in sent {
+            // A key that has come back must stay for another batch, because its sender may have dropped it.
+            if may_drop && !keys.arrived.contains(&entry.key) {
+                keys.entries.remove(&entry.key);
                 keys.unsent.remove(&entry.key);
-                if has_rank && !servers.owners(&entry.key)?.contains(&&*self.name) {
-                    keys.entries.remove(&entry.key);
-                }
+            } else if !may_drop && keys.entries[&entry.key] == entry {
+                keys.unsent.remove(&entry.key);
             }
         }
         Ok(())

@@ -37,21 +37,6 @@ async fn span_hosts() -> Result {
     Ok(())
 }
 
-#[cfg(unix)]
-#[allow(dead_code, reason = "waits for a signal")]
-async fn stop(node: &Cluster) -> Result {
-    use tokio::signal::unix::{SignalKind, signal};
-
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminate.recv() => {}
-    }
-    node.leave().await;
-    tokio::time::sleep(Duration::from_secs(1)).await; // go on serving until all know
-    Ok(())
-}
-
 #[allow(dead_code, reason = "its hosts exist on the page only")]
 async fn keep_out() -> Result {
     let node = Cluster::builder("node1").key_file("/etc/service/key").seed("node2.example:7000").start().await?;

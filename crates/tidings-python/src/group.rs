@@ -100,20 +100,39 @@ impl MemberList {
         self.list.is_same(&other.list)
     }
 
-    /// Returns the owners of `key`. A member that `weights` lacks owns nothing.
-    fn owners(
-        &self,
-        key: &[u8],
-        count: usize,
-        weights: Option<BTreeMap<String, u32>>,
-        distinct: Option<&str>,
-    ) -> Vec<&str> {
-        let weight = |member: &Member| weights.as_ref().map_or(1, |weights| *weights.get(member.name()).unwrap_or(&0));
-        let owners = match (distinct, &weights) {
-            (Some(distinct), _) => self.list.owners_distinct(key, count, distinct, weight),
-            (None, Some(_)) => self.list.owners_weighted(key, count, weight),
-            (None, None) => self.list.owners(key, count),
-        };
-        owners.into_iter().map(Member::name).collect()
+    /// A member that `weights` lacks owns nothing.
+    fn placement(&self, copies: usize, weights: Option<BTreeMap<String, u32>>, distinct: Option<&str>) -> Placement {
+        let mut placement = self.list.clone().placement(copies);
+        if let Some(weights) = weights {
+            placement = placement.weighted(move |member| *weights.get(member.name()).unwrap_or(&0));
+        }
+        if let Some(key) = distinct {
+            placement = placement.distinct(key);
+        }
+        Placement(placement)
+    }
+}
+
+#[pyclass(frozen, module = "tidings._native")]
+pub(crate) struct Placement(tidings_tokio::Placement);
+
+#[pymethods]
+impl Placement {
+    fn owners(&self, key: &[u8]) -> Vec<&str> {
+        self.0.owners(key).into_iter().map(Member::name).collect()
+    }
+
+    fn is_mine(&self, key: &[u8]) -> bool {
+        self.0.is_mine(key)
+    }
+
+    /// Returns the recipients, and whether this node may drop the key.
+    fn handover(&self, key: &[u8]) -> Option<(Vec<&str>, bool)> {
+        let handover = self.0.handover(key)?;
+        Some((handover.recipients.into_iter().map(Member::name).collect(), handover.may_drop))
+    }
+
+    fn has_same_owners(&self, other: &Placement) -> bool {
+        self.0.has_same_owners(&other.0)
     }
 }

@@ -56,7 +56,7 @@ mod _native {
     #[pymodule_export]
     use super::feed::Feed;
     #[pymodule_export]
-    use super::group::{Group, MemberList};
+    use super::group::{Group, MemberList, Placement};
     #[pymodule_export]
     use super::map::SharedMap;
     #[pymodule_export]

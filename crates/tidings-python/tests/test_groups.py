@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 import tidings
 from conftest import PATIENCE, in_loop
-from tidings import Member, MemberList, SettingError, WaitError
+from tidings import Handover, Member, MemberList, SettingError, WaitError
 from tidings.blocking import Cluster, Group
 
 
@@ -58,6 +58,38 @@ def test_list_is_a_sequence_with_the_owners_of_a_snapshot() -> None:
                 assert names(members.owners(key, 2, weight=weight, distinct=distinct)) == names(expected)
 
 
+def test_placement_decides_handovers_and_sees_new_weights() -> None:
+    def weight(member: Member) -> int:
+        return int(member["weight"])
+
+    with Cluster("a", preset="local", key_values={"web": 1, "weight": 1}) as a, backend("b", a, weight=1):
+        group = a.group(serves, keys=["web"], ignore_other_keys=True)
+        members = wait_for(group, "a", "b")
+        placement = members.placement(1, weight=weight)
+        keys = [f"user:{number}" for number in range(20)]
+        assert {placement.is_mine(key) for key in keys} == {True, False}
+        for key in keys:
+            is_mine = names(members.owners(key)) == ["a"]
+            assert (placement.is_mine(key.encode()), placement.owners(key)) == (is_mine, members.owners(key))
+            assert placement.handover(key) == (Handover((), False) if is_mine else Handover((members[1],), True))
+
+        a.set("load", 1)
+        assert group.load().placement(1, weight=weight).has_same_owners(placement)
+        a.set("weight", 4)
+        assert not group.load().placement(1, weight=weight).has_same_owners(placement)
+
+        a.delete("web")
+        assert group.load().placement(2).handover("key") == Handover((group.load()[0],), False)
+        assert group.load().placement(2, distinct="zone").handover("key") is None
+
+        with pytest.raises(ValueError, match="copies is -1"):
+            members.placement(-1)
+        with pytest.raises(TypeError, match="key is 7"):
+            placement.handover(7)  # type: ignore[arg-type]
+        with pytest.raises(TypeError, match="other is <MemberList"):
+            placement.has_same_owners(members)  # type: ignore[arg-type]
+
+
 def test_group_sees_own_writes_and_ignores_other_keys() -> None:
     calls: list[Member] = []
 
@@ -69,7 +101,8 @@ def test_group_sees_own_writes_and_ignores_other_keys() -> None:
         group = one.group(counted, keys=["web"], key_prefix="zone.", ignore_other_keys=True)
         first = group.load()
         one.set("load", 1)
-        assert group.load() is first
+        assert (group.load()[0]["load"], "load" in first[0]) == ("1", False)
+        assert group.load() is group.load()
         assert len(calls) == 1
         with pytest.raises(WaitError):
             group.changed(first, 0.01)

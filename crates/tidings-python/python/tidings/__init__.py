@@ -22,7 +22,7 @@ from tidings._errors import (
     WriteError,
 )
 from tidings._feeds import Events
-from tidings._group import Group, MemberList
+from tidings._group import Group, Handover, MemberList, Placement
 from tidings._map import SharedMap
 from tidings._native import VERSION as _VERSION
 from tidings._services import Instance, Instances, Offer, Service, Services, drain_on_sigterm
@@ -65,6 +65,7 @@ __all__ = [
     "Exchange",
     "ForgetError",
     "Group",
+    "Handover",
     "Instance",
     "Instances",
     "JoinError",
@@ -80,6 +81,7 @@ __all__ = [
     "NodeId",
     "NodeState",
     "Offer",
+    "Placement",
     "Seed",
     "Service",
     "ServiceError",

@@ -1,8 +1,10 @@
 """A list of members that the node keeps current, for a lookup at each request."""
 
 import logging
+import sys
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from functools import cached_property
 from typing import overload
 
@@ -18,7 +20,7 @@ _logger = logging.getLogger("tidings")
 class MemberList(Sequence[Member]):
     """The members of a group at one moment, in order of name. The list never changes.
 
-    Each `Member` is as old as the last change of its liveness, its id or a key that the group has chosen.
+    Each live `Member` has the values of all its keys at that moment, and a held one those at its end.
     """
 
     def __init__(self, members: _native.MemberList) -> None:
@@ -73,7 +75,7 @@ class MemberList(Sequence[Member]):
         return self._list.is_inconclusive()
 
     def is_same(self, other: "MemberList") -> bool:
-        """Returns whether both come from the same refresh of the same group."""
+        """Returns whether both come from the same refresh of the same group. Any new value makes another list."""
         return self._list.is_same(other._list)
 
     def owners(
@@ -86,21 +88,80 @@ class MemberList(Sequence[Member]):
     ) -> tuple[Member, ...]:
         """Returns the `count` members that own a shard key, primary owner first, as `Snapshot.owners` does.
 
-        If the group chooses keys, include `distinct` and those that `weight` reads. Held members own keys too, although
-        other nodes have given them to new owners: holding suits routing and not ownership.
+        Held members own keys too, although other nodes have given them to new owners: holding suits routing and not
+        ownership.
         """
         check_placement(key, count, distinct)
+        return self.placement(count, weight=weight, distinct=distinct).owners(key)
+
+    def placement(
+        self, copies: int, *, weight: Callable[[Member], int] | None = None, distinct: str | None = None
+    ) -> "Placement":
+        """Places each shard key on `copies` members, as `owners` does. All servers and clients must pass the same."""
+        if not isinstance(copies, int) or copies < 0:
+            raise ValueError(f"copies is {copies!r}; allowed: a whole number, 0 or more")
+        check_placement("", copies, distinct)
 
         weights = None
         if weight is not None:
             candidates = (member for member in self if distinct is None or distinct in member)
             weights = {member.name: checked_weight(member, weight) for member in candidates}
-
-        encoded = key.encode() if isinstance(key, str) else key
-        return self._named(self._list.owners(encoded, min(count, len(self)), weights, distinct))
+        return Placement(self, self._list.placement(min(copies, sys.maxsize), weights, distinct))
 
     def __repr__(self) -> str:
         return f"<MemberList {self._names}>"
+
+
+@dataclass(frozen=True, slots=True)
+class Handover:
+    """What a server does with a shard key that it stores; see `Placement.handover`."""
+
+    recipients: tuple[Member, ...]
+    """The members that must get the key: its owners, except this node."""
+    may_drop: bool
+    """Whether this node may drop the key once all have acknowledged it, unless it has arrived again since it was sent.
+
+    `False` for an owner. Also `False` if this node is not in the list: a draining server keeps its keys to the end.
+    """
+
+
+class Placement:
+    """A member list, and the rule by which shard keys are placed on it; see `MemberList.placement`."""
+
+    def __init__(self, members: MemberList, placement: _native.Placement) -> None:
+        self._members = members
+        self._placement = placement
+
+    def owners(self, key: str | bytes) -> tuple[Member, ...]:
+        """Returns the members that own `key`, primary owner first."""
+        return self._members._named(self._placement.owners(_encoded(key)))
+
+    def is_mine(self, key: str | bytes) -> bool:
+        """Returns whether this node is one of the owners of `key`. That is no lock: another node's list may differ."""
+        return self._placement.is_mine(_encoded(key))
+
+    def handover(self, key: str | bytes) -> Handover | None:
+        """Says who must get a key that this node stores, and whether this node may then drop it.
+
+        Returns `None` if the key has no owner: keep it, and ask again later. While two servers' lists differ, each may
+        hand the key to the other. So a key that arrives during its own handover must stay, even if it is no newer.
+        """
+        handover = self._placement.handover(_encoded(key))
+        return None if handover is None else Handover(self._members._named(handover[0]), handover[1])
+
+    def has_same_owners(self, other: "Placement") -> bool:
+        """Returns whether no member has come, gone or restarted, or changed its weight or distinct value."""
+        if not isinstance(other, Placement):
+            raise TypeError(f"other is {other!r}; allowed: a result of MemberList.placement()")
+        return self._placement.has_same_owners(other._placement)
+
+    def __repr__(self) -> str:
+        return f"<Placement on {self._members._names}>"
+
+
+def _encoded(key: str | bytes) -> bytes:
+    check_placement(key, 0, None)
+    return key.encode() if isinstance(key, str) else key
 
 
 class BaseGroup:
@@ -153,7 +214,10 @@ class Group(BaseGroup):
     """
 
     async def changed(self, seen: MemberList) -> MemberList | None:
-        """Waits for a newer list than `seen`, and returns it. Returns `None` once the node has stopped."""
+        """Waits for a newer list than `seen`, and returns it. Returns `None` once the node has stopped.
+
+        New values count only for the keys that the group has chosen.
+        """
         async for members in Items(self._after(seen)):
             return self._wrap(members)
         return None

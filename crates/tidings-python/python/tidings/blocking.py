@@ -84,7 +84,7 @@ class Group(BaseGroup):
     def changed(self, seen: MemberList, timeout: Seconds = float("inf")) -> MemberList | None:
         """Waits for a newer list than `seen`, and returns it. Returns `None` once the node has stopped.
 
-        Raises `WaitError` after `timeout`.
+        New values count only for the keys that the group has chosen. Raises `WaitError` after `timeout`.
         """
         try:
             return self._wrap(Items(self._after(seen)).next(timeout))
@@ -255,7 +255,7 @@ class Cluster(Handle):
         """Returns the live members that satisfy `condition`, including this node and suspects, and keeps them current.
 
         Create it once after each start, and call its `load` for each request. With `keys` or `key_prefix`, only those
-        keys stay current. If `condition` reads no others, set `ignore_other_keys` to skip calling it when they change.
+        keys wake `changed`. If `condition` reads no others, set `ignore_other_keys` to skip calling it for them.
 
         With `hold`, members stay listed when all of them seem to have ended, each for at most that time: perhaps only
         gossip has failed. `condition` then also sees ended members, and must not reject them for their liveness.

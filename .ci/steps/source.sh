@@ -34,7 +34,7 @@ step_features() {
         manifest=crates/$crate/Cargo.toml
         run cargo check --locked --quiet -p "$crate"
         run cargo check --locked --quiet -p "$crate" --no-default-features
-        for feature in data-dir dns dnssrv durations history json key record runtime serde tls tls-no-provider; do
+        for feature in data-dir dns dnssrv durations history json key record runtime serde settings tls tls-no-provider; do
             # A feature that only passes another one on needs no check, but for this one: it is what most people use.
             if grep -q "^$feature = \[" "$manifest" &&
                 { [ "$feature" = tls ] || grep -rq "feature = \"$feature\"" "crates/$crate/src"; }; then
@@ -58,6 +58,8 @@ step_runtimes() {
             fail "$crate, or the core, needs these without the feature key"
         ! cargo tree --locked --edges normal -p "$crate" | grep -w hickory-resolver ||
             fail "$crate needs this without its feature dnssrv"
+        ! cargo tree --locked --edges normal -p "$crate" | grep -wE 'jiff|serde|toml' ||
+            fail "$crate needs these without its features serde and settings"
         ! cargo tree --locked --edges normal -p "$crate" | grep -w serde_json ||
             fail "$crate needs this without its feature json"
         ! cargo tree --locked --edges normal --all-features -p "$crate" | grep -w tidings-services ||

@@ -75,6 +75,8 @@ pub use tidings_driver::{
 };
 #[cfg(feature = "key")]
 pub use tidings_driver::{ClusterKeys, KeyError};
+#[cfg(feature = "settings")]
+pub use tidings_driver::{NodeSettings, SettingsError};
 #[cfg(feature = "tls-no-provider")]
 pub use tidings_driver::{Tls, TlsError, rustls};
 

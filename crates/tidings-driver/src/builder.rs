@@ -8,7 +8,11 @@ mod json;
 #[cfg(feature = "key")]
 mod key;
 pub(crate) mod map;
+pub(crate) mod mistakes;
+pub(crate) mod options;
 pub(crate) mod plaintext;
+#[cfg(feature = "settings")]
+pub(crate) mod settings;
 pub(crate) mod start;
 
 use std::fmt;
@@ -17,16 +21,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::{
-    Address, Config, DetectionConfig, DialRule, Dialect, FailureDetectorConfig, ParseAddressError, SharedEntry,
+    Address, Config, ConfigError, DetectionConfig, DialRule, Dialect, FailureDetectorConfig, ParseAddressError,
+    SharedEntry,
 };
 
+use self::options::Options;
 use crate::cluster::Cluster;
 use crate::cluster::weak::WeakCluster;
 use crate::events::hooks::Hooks;
 use crate::network::Network;
 use crate::network::erased::AnyNetwork;
 use crate::network::host::HostNetwork;
-use crate::node::Timeouts;
 use crate::record;
 use crate::runtime::Runtime;
 use crate::transport::Transport;
@@ -36,14 +41,7 @@ use crate::convert::value::IntoValue;
 use crate::error::plaintext::Caller;
 use crate::error::start::StartError;
 
-/// The timeout that aiocluster uses for its hooks.
-const DEFAULT_END_TIMEOUT: Duration = Duration::from_secs(5);
-/// A typical TTL in a cluster's internal DNS.
-const DEFAULT_RESOLVE_INTERVAL: Duration = Duration::from_secs(30);
-/// The size of aiocluster's hook queue.
-const DEFAULT_EVENT_BUFFER: usize = 10_000;
-
-type ChangeConfig = Box<dyn FnOnce(&mut Config) + Send>;
+type ChangeConfig = Box<dyn FnOnce(&mut Config) -> Result<(), ConfigError> + Send>;
 
 /// An address as the user gave it. `start` reports the error if it is invalid.
 type ParsedAddress = Result<Address, ParseAddressError>;
@@ -59,31 +57,22 @@ pub struct Builder<R> {
     listen: Option<ParsedAddress>,
     advertise: Option<ParsedAddress>,
     seeds: Vec<ParsedAddress>,
-    dials_from_listen: bool,
     remembered: Option<PathBuf>,
     hooks: Hooks,
-    generation: Option<u64>,
     key_values: Vec<(String, String)>,
     /// The first error of a setter, which `start` returns.
     mistake: Option<StartError>,
     changes: Vec<ChangeConfig>,
-    timeouts: Timeouts,
-    resolve_interval: Duration,
-    transport: Transport,
-    max_datagram_bytes: usize,
-    event_buffer: usize,
+    options: Options,
     /// The entries that the shared map starts from. `None`: the node has no map.
     shared_map: Option<Vec<SharedEntry>>,
     withhold_rule: Option<map::WithholdRule>,
-    tls_name: Option<String>,
     #[cfg(feature = "tls-no-provider")]
     tls: Option<crate::encryption::tls::Tls>,
     #[cfg(feature = "key")]
     keys: Option<crate::encryption::key::KeySource>,
-    #[cfg(any(feature = "key", feature = "tls-no-provider"))]
-    allows_world_readable_key: bool,
-    allows_plaintext: bool,
-    has_cluster_id: bool,
+    /// The id that was given last, which no change may overwrite.
+    cluster_id: Option<String>,
     caller: &'static Caller,
     record: Option<record::Target>,
     weak_handle: WeakCluster<R>,
@@ -105,29 +94,19 @@ impl<R: Runtime> Builder<R> {
             listen: None,
             advertise: None,
             seeds: Vec::new(),
-            dials_from_listen: true,
             remembered: None,
             hooks: Hooks::default(),
-            generation: None,
             key_values: Vec::new(),
             mistake: None,
             changes: Vec::new(),
-            timeouts: Timeouts { leave: DEFAULT_END_TIMEOUT, shutdown: DEFAULT_END_TIMEOUT },
-            resolve_interval: DEFAULT_RESOLVE_INTERVAL,
-            transport: Transport::default(),
-            max_datagram_bytes: tidings_core::EndpointConfig::DEFAULT_DATAGRAM_BYTES,
-            event_buffer: DEFAULT_EVENT_BUFFER,
+            options: Options::default(),
             shared_map: None,
             withhold_rule: None,
-            tls_name: None,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             #[cfg(feature = "key")]
             keys: None,
-            #[cfg(any(feature = "key", feature = "tls-no-provider"))]
-            allows_world_readable_key: false,
-            allows_plaintext: false,
-            has_cluster_id: false,
+            cluster_id: None,
             caller: &Caller::RUST,
             record: None,
             weak_handle: WeakCluster::new(),
@@ -136,9 +115,9 @@ impl<R: Runtime> Builder<R> {
 
     /// Sets the cluster's id. Nodes with different ids never exchange data. Default: `default-cluster`.
     pub fn cluster_id(mut self, id: impl Into<String>) -> Self {
-        self.has_cluster_id = true;
         let id = id.into();
-        self.config(move |config| config.cluster_id = id)
+        self.cluster_id = None;
+        Builder { cluster_id: Some(id.clone()), ..self.config(move |config| config.cluster_id = id) }
     }
 
     /// Selects the timing for nodes on one machine, and for demos and tests; see [`Config::local`]. A member is dead
@@ -182,7 +161,7 @@ impl<R: Runtime> Builder<R> {
     /// Sets the generation, which must be higher at every start of the node. Default: the wall clock in nanoseconds
     /// since 1970, which is higher unless the clock was set back.
     pub fn generation(mut self, generation_id: u64) -> Self {
-        self.generation = Some(generation_id);
+        self.options.generation = Some(generation_id);
         self
     }
 
@@ -216,8 +195,16 @@ impl<R: Runtime> Builder<R> {
 
     /// Changes any protocol setting. Changes run at the start, in the order in which you give them. They run
     /// before the node has its final address, and changes to `node_id` are ignored: the other setters determine it.
+    ///
+    /// The node does not start if a change removes a [`seed`](Builder::seed), or overwrites an earlier
+    /// [`cluster_id`](Builder::cluster_id), as assigning a whole `Config` would. To read settings from a file, use
+    /// `Builder::settings`.
     pub fn config(mut self, change: impl FnOnce(&mut Config) + Send + 'static) -> Self {
-        self.changes.push(Box::new(change));
+        let given = self.cluster_id.clone();
+        self.changes.push(Box::new(move |config| {
+            change(config);
+            given.map_or(Ok(()), |given| mistakes::check_cluster_id(config, &given))
+        }));
         self
     }
 
@@ -228,7 +215,7 @@ impl<R: Runtime> Builder<R> {
     /// aiocluster peers require the literal name in the certificate. Peers that run tidings also accept a wildcard:
     /// `*.nodes.example` matches `node1.nodes.example`.
     pub fn tls_name(mut self, name: impl Into<String>) -> Self {
-        self.tls_name = Some(name.into());
+        self.options.tls_name = Some(name.into());
         self
     }
 
@@ -267,7 +254,7 @@ impl<R: Runtime> Builder<R> {
     /// world-writable file is always rejected. Default: `false`.
     #[cfg(any(feature = "key", feature = "tls-no-provider"))]
     pub fn allow_world_readable_key(mut self, is_allowed: bool) -> Self {
-        self.allows_world_readable_key = is_allowed;
+        self.options.allows_world_readable_key = is_allowed;
         self
     }
 
@@ -288,14 +275,14 @@ impl<R: Runtime> Builder<R> {
     ///
     /// With TLS, nodes use TCP only, and do not start with [`Transport::Udp`].
     pub fn transport(mut self, transport: Transport) -> Self {
-        self.transport = transport;
+        self.options.transport = transport;
         self
     }
 
     /// Sets the maximum size of a datagram, including the encryption overhead and excluding the IP and UDP headers.
     /// Longer packets use TCP. Default: 1,200 bytes, which every path should carry.
     pub fn max_datagram_bytes(mut self, bytes: usize) -> Self {
-        self.max_datagram_bytes = bytes;
+        self.options.max_datagram_bytes = bytes;
         self
     }
 
@@ -332,14 +319,14 @@ impl<R: Runtime> Builder<R> {
     /// Sets how long a host name's addresses are used before it is resolved again. A failed exchange triggers a new
     /// lookup at once. If a lookup fails, the previous addresses stay in use. Default: 30 s.
     pub fn resolve_interval(mut self, interval: Duration) -> Self {
-        self.resolve_interval = interval;
+        self.options.resolve_interval = interval;
         self
     }
 
     /// Sets how many events are buffered for subscribers. A subscriber that falls further behind loses the oldest.
     /// All subscribers share one buffer, which also holds at most `limits.max_queued_event_bytes`. Default: 10,000.
     pub fn event_buffer(mut self, events: usize) -> Self {
-        self.event_buffer = events;
+        self.options.event_buffer = events;
         self
     }
 
@@ -367,14 +354,14 @@ impl<R: Runtime> Builder<R> {
 
     /// Limits how long [`Cluster::leave`] spends notifying peers. Default: 5 s.
     pub fn leave_timeout(mut self, timeout: Duration) -> Self {
-        self.timeouts.leave = timeout;
+        self.options.leave_timeout = timeout;
         self
     }
 
     /// Limits how long [`Cluster::shutdown`] waits for pending writes, exchanges and hooks. Default: 5 s. A node that records its
     /// inputs cancels exchanges after four fifths of that time, and uses the rest to complete the file.
     pub fn shutdown_timeout(mut self, timeout: Duration) -> Self {
-        self.timeouts.shutdown = timeout;
+        self.options.shutdown_timeout = timeout;
         self
     }
 
@@ -399,14 +386,17 @@ impl<R: Runtime> Builder<R> {
     }
 
     /// Validates all settings as [`start`](Builder::start) does, and reads the key and certificate files, but opens no
-    /// socket and starts nothing. So it cannot check that the listening address is free, what host names resolve
-    /// to, nor which address [`advertise`](Builder::advertise) would choose.
+    /// socket and starts nothing. So it cannot check that the listening address is free, nor what host names resolve
+    /// to.
+    ///
+    /// The settings may be meant for another host. So if this one lacks their address or interface, it only logs a warning.
     ///
     /// # Errors
     ///
     /// Returns the error with which `start` would refuse the settings.
     pub fn check(self) -> Result<(), StartError> {
-        self.dry_run()
+        self.dry_run()?.iter().for_each(|warning| tracing::warn!("{warning}"));
+        Ok(())
     }
 
     /// Opens the listening socket and starts the node's task on the current runtime. Also reads the TLS

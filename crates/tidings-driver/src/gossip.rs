@@ -164,6 +164,7 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) -> Infallibl
             next_look = now + LOOK_INTERVAL;
             log_limits(shared, &mut limits);
             shared.check_verdicts();
+            shared.check_refusals();
             shared.expire_leases(R::wall_clock());
         }
         shared.hook_watch.check(now);

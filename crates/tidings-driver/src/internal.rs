@@ -16,9 +16,11 @@ pub use crate::runtime::blocking::pooled;
 // For tidings-http and the agent.
 pub use crate::builder::advertise::Advertise;
 pub use crate::builder::map::withhold_shared_map;
-pub use crate::builder::start::check_addresses;
+pub use crate::builder::mistakes::{foreign_address, unfilled};
+pub use crate::builder::options::Options;
+pub use crate::builder::start::{check_addresses, check_quietly};
 pub use crate::cluster::internal::{
-    dismiss, may_have_outdated_key, notices, publish_agent_report, refuse_direct_messages, tcp_failure,
+    dismiss, may_have_outdated_key, notices, publish_agent_report, refuse_direct_messages, refused_names, tcp_failure,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use crate::encryption::tls::pem::certificates_in;
@@ -27,6 +29,7 @@ pub use crate::map::{
     adopt_entries, has_refused_saved, is_map_held, oldest_deletion_age, release_map, restore_map, take_set_aside,
 };
 pub use crate::node::congestion::LASTING_THROTTLE;
+pub use crate::node::refusals::RefusedName;
 pub use crate::notices::{Notice, Topic};
 pub use crate::remembered::give_up_local_members;
 pub use crate::shell::{command_line, shell_word};
@@ -35,3 +38,14 @@ pub use crate::text::{QUOTES, holds_secret, is_blank, is_secret_path, plain, sho
 // For the agent and the Python package.
 pub use crate::builder::plaintext::called_by;
 pub use crate::error::plaintext::Caller;
+
+/// The parts of [`NodeSettings`](crate::NodeSettings).
+#[cfg(feature = "settings")]
+pub mod settings {
+    pub use crate::builder::settings::field::{Field, Place};
+    pub use crate::builder::settings::table::{NODE_SETTINGS, Row};
+    pub use crate::builder::settings::value::Value;
+    pub use crate::builder::settings::values::{Preset, TlsValues, Values};
+    pub use crate::builder::settings::words::{duration, key_value, may_hold_secret, shown, unquoted};
+    pub use crate::builder::settings::{put, text_of_variable, variable_of};
+}

@@ -15,7 +15,8 @@
 //! feature `tls` does it with certificates, which also prove names: see `Builder::tls`. The feature `record` writes a
 //! node's inputs to a file for replay: see `Builder::record`. The feature `serde` serialises snapshots, events,
 //! counters and settings, and `json` stores values of your own types: see `Cluster::set_json`. The feature `dnssrv`
-//! finds seeds by SRV records: see [`Builder::seed`].
+//! finds seeds by SRV records: see [`Builder::seed`]. The feature `settings` reads a node's settings from a file or the
+//! environment: see `NodeSettings`.
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests run in real time"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -53,6 +54,8 @@ mod text;
 mod transport;
 
 pub use builder::Builder;
+#[cfg(feature = "settings")]
+pub use builder::settings::{NodeSettings, SettingsError};
 pub use changes::{Change, Changes};
 pub use check::check_runtime;
 pub use cluster::weak::WeakCluster;

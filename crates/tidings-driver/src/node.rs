@@ -16,6 +16,7 @@ pub(crate) mod milestones;
 mod outputs;
 #[cfg_attr(not(feature = "record"), path = "node/recording/disabled.rs")]
 pub(crate) mod recording;
+pub(crate) mod refusals;
 pub(crate) mod report;
 pub(crate) mod responses;
 pub(crate) mod seeds;
@@ -89,6 +90,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) history: History,
     pub(crate) notices: Notices,
+    refusals: refusals::Refusals,
     pub(crate) unconnected: Unconnected,
     pub(crate) seeds: Seeds,
     pub(crate) names: Names,
@@ -192,6 +194,7 @@ impl Shared {
             history: History::default(),
             hook_watch: HookWatch::default(),
             notices: Notices::default(),
+            refusals: refusals::Refusals::default(),
             unconnected: Unconnected::default(),
             seeds: Seeds::default(),
             names: settings.names,

@@ -3,8 +3,10 @@
 use std::future::pending;
 
 use tidings_conformance::key::{NEW, OLD};
+use tidings_driver::SeedState;
+use tidings_driver::internal::notices;
 use tidings_sim::internal::set_balancer;
-use tidings_sim::runtime::{Builder, Sim};
+use tidings_sim::runtime::{Builder, Cluster, Sim};
 
 use super::pods::{Pods, names};
 use super::synced::sync;
@@ -110,6 +112,35 @@ fn node_whose_seed_is_a_local_address_is_synced_at_once() {
         });
         sim.run_until(SECOND / 10, || pods.is_synced("one"));
     }
+}
+
+/// The simulation resolves only `localhost` to a loopback address, as many hosts do with their own name.
+#[test]
+fn name_that_resolves_to_loopback_is_this_node_only_with_its_port() {
+    for (seed, is_own) in [("localhost:7000", true), ("localhost:7001", false), ("silent:7000", false)] {
+        let (mut sim, pods) = (Sim::new(1), Pods::default());
+        sim.host("silent", pending::<()>);
+        pods.start(&mut sim, "one", move |builder| builder.seed(seed));
+        sim.run_for(5 * SECOND);
+        assert_eq!(pods.is_synced("one"), is_own, "{seed}");
+        sim.run_for(3 * MINUTE);
+        assert_eq!(pods.node("one").seeds()[0].state == SeedState::ThisNode, is_own, "{seed}");
+    }
+}
+
+#[test]
+fn node_that_listens_on_loopback_says_so_until_another_calls() {
+    let mut sim = Sim::new(1);
+    let mut start = |builder: Builder| sim.block_on(MINUTE, builder.start()).expect("the node starts");
+    let has_notice = |node: &Cluster| notices(node).iter().any(|notice| notice.topic.code == "listens-on-loopback");
+    let hidden = start(Cluster::builder("hidden").listen("127.0.0.1:7000").advertise("test:7000"));
+    let open = start(Cluster::builder("open").listen("0.0.0.0:7001").advertise("test:7001"));
+    sim.run_for(MINUTE);
+    assert!(has_notice(&hidden) && !has_notice(&open));
+
+    // To the node, this is like a call through a proxy.
+    open.set_seeds(["127.0.0.1:7000"]).expect("a valid seed");
+    sim.run_until(MINUTE, || !has_notice(&hidden));
 }
 
 #[test]

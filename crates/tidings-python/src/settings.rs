@@ -9,8 +9,9 @@ use pyo3::types::PyDict;
 use pythonize::{Depythonizer, depythonize, pythonize};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use tidings_tokio::internal::settings::{Field, Row, Value, put};
 use tidings_tokio::internal::{Caller, called_by};
-use tidings_tokio::{Address, Config, Tls, Transport};
+use tidings_tokio::{Config, NodeSettings};
 
 use crate::error::Error;
 use crate::map::{GivenEntry, given_entry};
@@ -36,54 +37,24 @@ const AIOCLUSTER: Caller = Caller {
     ..Caller::RUST
 };
 
-/// A node's startup settings, named after the methods of the library's builder.
+/// The keywords whose setting has another name in [`NodeSettings`].
+const RENAMED: [(&str, &str); 3] =
+    [("detect_refusals", "detection.refusals"), ("shared_map", "shared"), ("tls_name", "tls.name")];
+
+/// The keywords that do not go through [`NodeSettings`]: it lacks them, or would tidy their text.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Settings {
+struct Others {
     name: String,
-    generation: Option<u64>,
-    listen: Option<Address>,
-    advertise: Option<String>,
-    dial_from_listen: Option<bool>,
-    #[serde(default)]
-    seeds: Vec<String>,
     #[serde(default)]
     key_values: Vec<(String, String)>,
-    tls_name: Option<String>,
-    tls: Option<TlsFiles>,
-    key_file: Option<PathBuf>,
     /// The text of a key file.
     keys: Option<String>,
-    allow_world_readable_key: Option<bool>,
-    allow_plaintext: Option<bool>,
     /// Whether the caller is `tidings.aiocluster`, whose users write other things.
     #[serde(default)]
     is_aiocluster: bool,
-    transport: Option<String>,
-    max_datagram_bytes: Option<usize>,
-    detect_refusals: Option<bool>,
-    reuse_connections: Option<bool>,
-    replication_interval: Option<f64>,
-    transfer_rate: Option<u64>,
-    fetch_ended_within: Option<f64>,
     remember_members: Option<PathBuf>,
-    resolve_interval: Option<f64>,
-    leave_timeout: Option<f64>,
-    shutdown_timeout: Option<f64>,
-    event_buffer: Option<usize>,
-    shared_map: Option<bool>,
     restore_shared_map: Option<Vec<GivenEntry>>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TlsFiles {
-    certificates: PathBuf,
-    key: PathBuf,
-    authorities: PathBuf,
-    default_server_name: Option<String>,
-    server_auth_only: bool,
-    watch: bool,
 }
 
 /// Deserializes a Python object. Fails with a `SettingError` that names the invalid field.
@@ -134,9 +105,51 @@ fn merge(into: &Bound<'_, PyDict>, from: &Bound<'_, PyDict>) -> PyResult<()> {
 
 /// Creates a node builder from the Python settings, the preset and the protocol overrides in `given`.
 pub(crate) fn builder(settings: &Bound<'_, PyDict>, preset: &str, given: &Bound<'_, PyDict>) -> PyResult<Builder> {
-    let (settings, protocol) = (read::<Settings>(settings)?, protocol(settings.py(), preset, given)?);
+    let (mut node, others) = (NodeSettings::default(), PyDict::new(settings.py()));
+    sort(settings, "", &mut node, &others)?;
+    let Others { name, key_values, keys, is_aiocluster, remember_members, restore_shared_map } = read(&others)?;
+
+    let protocol = protocol(settings.py(), preset, given)?;
     let cluster_id = given.contains("cluster_id")?.then(|| protocol.cluster_id.clone());
-    Ok(set(settings.builder(protocol)?, cluster_id, Builder::cluster_id))
+    let builder = Cluster::builder(name).key_values(key_values).config(move |config| {
+        let seeds = mem::take(&mut config.seeds);
+        *config = protocol;
+        config.seeds = seeds;
+    });
+
+    let builder = set(builder.settings(node), cluster_id, Builder::cluster_id);
+    let builder = set(builder, keys.map(|keys| keys.parse()).transpose().map_err(Error::from)?, Builder::keys);
+    let builder = set(builder, remember_members, Builder::remember_members);
+    let restored = restore_shared_map.map(|entries| entries.into_iter().map(given_entry).collect());
+    let builder = set(builder, restored, Builder::restore_shared_map);
+    Ok(called_by(builder, if is_aiocluster { &AIOCLUSTER } else { &PYTHON }))
+}
+
+/// Puts each of the `keywords` of a section into `node`, or else into `others`.
+fn sort(
+    keywords: &Bound<'_, PyDict>,
+    section: &str,
+    node: &mut NodeSettings,
+    others: &Bound<'_, PyDict>,
+) -> PyResult<()> {
+    for (keyword, value) in keywords {
+        let keyword = format!("{section}{keyword}");
+        let name = RENAMED.iter().find(|(ours, _)| *ours == keyword).map_or(&*keyword, |(_, name)| name);
+
+        match Row::named(name).filter(|_| !["name", "key_values"].contains(&name)) {
+            Some(row) => {
+                let value = match (row.field, read(&value)?) {
+                    (Field::Time(_), Value::Decimal(seconds)) => Value::Time(duration(&keyword, seconds)?),
+                    (Field::Time(_), Value::Integer(seconds)) => Value::Time(duration(&keyword, seconds as f64)?),
+                    (_, value) => value,
+                };
+                put(node, row, &value, &keyword).map_err(Error::setting)?;
+            }
+            None if name == "tls" => sort(value.cast::<PyDict>()?, "tls.", node, others)?,
+            None => others.set_item(keyword, value)?,
+        }
+    }
+    Ok(())
 }
 
 /// Validates the settings as a start would, without opening a socket.
@@ -146,64 +159,11 @@ pub(crate) fn check(settings: &Bound<'_, PyDict>, preset: &str, protocol: &Bound
     Ok(settings.py().detach(|| builder.check()).map_err(Error::from)?)
 }
 
-impl Settings {
-    fn builder(self, protocol: Config) -> Result<Builder, Error> {
-        let time = |name, seconds: Option<f64>| seconds.map(|seconds| duration(name, seconds)).transpose();
-        let builder = Cluster::builder(self.name).seeds(self.seeds).key_values(self.key_values).config(move |config| {
-            let seeds = mem::take(&mut config.seeds);
-            *config = protocol;
-            config.seeds = seeds;
-        });
-        let builder = set(builder, self.generation, Builder::generation);
-        let builder = set(builder, self.shared_map, Builder::shared_map);
-        let restored = self.restore_shared_map.map(|entries| entries.into_iter().map(given_entry).collect());
-        let builder = set(builder, restored, Builder::restore_shared_map);
-        let builder = set(builder, self.listen, Builder::listen);
-        let builder = set(builder, self.advertise, Builder::advertise);
-        let builder = set(builder, self.tls_name, Builder::tls_name);
-        let builder = set(builder, self.tls.map(Tls::from), Builder::tls);
-        let builder = set(builder, self.key_file, Builder::key_file);
-        let builder = set(builder, self.keys.map(|keys| keys.parse()).transpose()?, Builder::keys);
-        let builder = set(builder, self.allow_world_readable_key, Builder::allow_world_readable_key);
-        let builder = set(builder, self.allow_plaintext, Builder::allow_plaintext);
-        let builder = called_by(builder, if self.is_aiocluster { &AIOCLUSTER } else { &PYTHON });
-        let builder = set(builder, self.dial_from_listen, Builder::dial_from_listen);
-        let builder = set(builder, self.transport.as_deref().map(transport).transpose()?, Builder::transport);
-        let builder = set(builder, self.max_datagram_bytes, Builder::max_datagram_bytes);
-        let builder = set(builder, self.detect_refusals, Builder::detect_refusals);
-        let builder = set(builder, self.reuse_connections, Builder::reuse_connections);
-        let interval = time("replication_interval", self.replication_interval)?;
-        let builder = set(builder, interval, Builder::replication_interval);
-        let builder = set(builder, self.transfer_rate, Builder::transfer_rate);
-        let builder = set(builder, time("fetch_ended_within", self.fetch_ended_within)?, Builder::fetch_ended_within);
-        let builder = set(builder, self.remember_members, Builder::remember_members);
-        let builder = set(builder, time("resolve_interval", self.resolve_interval)?, Builder::resolve_interval);
-        let builder = set(builder, time("leave_timeout", self.leave_timeout)?, Builder::leave_timeout);
-        let builder = set(builder, time("shutdown_timeout", self.shutdown_timeout)?, Builder::shutdown_timeout);
-        Ok(set(builder, self.event_buffer, Builder::event_buffer))
-    }
-}
-
-fn transport(name: &str) -> Result<Transport, Error> {
-    let found = [Transport::Auto, Transport::Tcp, Transport::Udp].into_iter().find(|each| each.to_string() == name);
-    found.ok_or_else(|| Error::setting(format!("transport is {name:?}; allowed: \"auto\", \"tcp\", \"udp\"")))
-}
-
 /// Applies `setter` to the builder if `value` is set.
 fn set<T>(builder: Builder, value: Option<T>, setter: impl FnOnce(Builder, T) -> Builder) -> Builder {
     match value {
         Some(value) => setter(builder, value),
         None => builder,
-    }
-}
-
-impl From<TlsFiles> for Tls {
-    fn from(files: TlsFiles) -> Tls {
-        let mut tls = Tls::from_pem_files(files.certificates, files.key, files.authorities).watch(files.watch);
-        if let Some(name) = files.default_server_name {
-            tls = tls.default_server_name(name);
-        }
-        if files.server_auth_only { tls.server_auth_only() } else { tls }
     }
 }
 

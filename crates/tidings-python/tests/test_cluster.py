@@ -203,7 +203,7 @@ async def test_errors_say_what_to_do() -> None:
         await Cluster("one", protocol={"gossip_cuont": 3}).start()
     with pytest.raises(SettingError, match=r"detection.suspicion_time: .*"):
         await Cluster("one", protocol={"detection": {"suspicion_time": "long"}}).start()
-    with pytest.raises(SettingError, match=r"listen: .*nowhere"):
+    with pytest.raises(SettingError, match=r'listen is "nowhere": .*host:port'):
         await Cluster("one", listen="nowhere").start()
     with pytest.raises(StoppedError, match="async with"):
         Cluster("one").get("key")
@@ -296,7 +296,7 @@ async def test_the_transport_can_be_chosen() -> None:
             with pytest.raises(OSError, match="in use"):
                 datagrams.bind(two.address)
             datagrams.bind(one.address)
-    with pytest.raises(SettingError, match='transport is "quic"; allowed'):
+    with pytest.raises(SettingError, match='transport is "quic": write auto, tcp or udp'):
         Cluster("one", transport="quic").check()  # type: ignore[arg-type]
     with pytest.raises(SettingError, match="max_datagram_bytes: 1 is not from"):
         Cluster("one", max_datagram_bytes=1).check()

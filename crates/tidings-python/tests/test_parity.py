@@ -4,6 +4,7 @@ import dataclasses
 import inspect
 import json
 import re
+import tomllib
 from datetime import timedelta
 from pathlib import Path
 
@@ -46,6 +47,7 @@ BUILDER_LACKS = {
     "packet_timeout": PROTOCOL,
     "record": "recordings are for those who debug the protocol, and the wheel is built without them",
     "seed": "seeds",
+    "settings": "the constructor takes the settings",
     "strict_node_names": PROTOCOL,
     "wan": PRESET,
     "weak_handle": "a Python node runs until it is stopped, whoever refers to it",
@@ -128,6 +130,32 @@ def test_protocol_argument_reaches_the_node_config() -> None:
         for name, given in protocol.items():
             found = one.config()[name]
             assert given.items() <= found.items() if isinstance(given, dict) else given == found
+
+
+def test_default_node_has_the_library_config() -> None:
+    """Compares with what `tidings agent --print-config` shows, which a test of the agent holds against the library."""
+    shown = tomllib.loads((REPOSITORY / "crates/tidings/agent.toml").read_text())
+    shown |= {"cluster_id": "default-cluster", "dialect": None, "fetch_ended_within": "0s", "detect_lateness": True}
+    shown["detect_refusals"] = shown["detection"].pop("refusals")
+    shown["failure_detector"] |= {"max_interval": None, "initial_interval": None}
+    timeouts = {"connect": "connect_timeout", "packet": "packet_timeout", "total": "exchange_timeout"}
+    shown["exchange_timeouts"] = {name: shown[theirs] for name, theirs in timeouts.items()}
+
+    def in_seconds(value: object) -> object:
+        if isinstance(value, dict):
+            return {name: in_seconds(inner) for name, inner in value.items()}
+        time = re.fullmatch(r"(\d+)(ms|s|h)", str(value))
+        return int(time[1]) * {"ms": 1, "s": 1_000, "h": 3_600_000}[time[2]] / 1_000 if time else value
+
+    with blocking.Cluster("one") as one:
+        config = {name: value for name, value in one.config().items() if name != "node_id"}
+    assert config == {name: in_seconds(shown[name]) for name in config}
+
+
+def test_keywords_override_the_protocol_argument_only_if_given() -> None:
+    protocol = {"detect_refusals": False, "replication_interval": 3}
+    with blocking.Cluster("one", replication_interval=2, protocol=protocol) as one:
+        assert (one.config()["detect_refusals"], one.config()["replication_interval"]) == (False, 2)
 
 
 def test_the_blocking_handle_has_the_same_calls() -> None:

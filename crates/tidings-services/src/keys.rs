@@ -14,7 +14,7 @@ use tidings_driver::{Address, Member, NodeState};
 
 pub(crate) use self::absent::encode_absences;
 pub use self::absent::{ABSENT_KEY, Absence, STARTING_TIME, absences};
-pub use self::doubts::doubt;
+pub use self::doubts::{doubt, doubt_of_check};
 pub use self::target::{is_loopback, parse_target};
 
 /// A member offers the service `NAME` by publishing `HOST:PORT` under this prefix followed by `NAME`.
@@ -27,6 +27,10 @@ pub const MAINTENANCE: &str = "maintenance";
 const MAX_NAME_BYTES: usize = 253;
 /// While the check for `KEY` fails, its agent publishes the reason under this prefix followed by `KEY`.
 pub const FAILING_PREFIX: &str = "agent.failing.";
+/// How the reason of a failing check begins if its probe has timed out.
+pub const TIMED_OUT: &str = "no answer within ";
+/// The advice for that reason.
+pub const RAISE_TIMEOUT: &str = "if it is healthy but that slow, raise the check's timeout";
 /// The id of the instance that `service.NAME` registers.
 pub const DEFAULT_ID: &str = "default";
 /// Stands for the id in the drain of a whole service.

@@ -83,9 +83,10 @@ pub mod internal {
     pub mod keys {
         pub use crate::keys::{
             ABSENT_KEY, ALL_IDS, Absence, DEFAULT_ID, FAILING_PREFIX, FORMER_MODE_KEY, HOST_DRAIN_KEY, List, Listed,
-            MAINTENANCE, MAX_INSTANCES, MODE_KEY, Role, SERVICE_PREFIX, STARTING_TIME, absences, check_id,
-            check_instance, checked_key, classify, doubt, drain_key, drain_reason, failing, failing_key_of, is_drain,
-            is_drained, is_instance, is_loopback, list_key, parse_target, plain_key, spelt,
+            MAINTENANCE, MAX_INSTANCES, MODE_KEY, RAISE_TIMEOUT, Role, SERVICE_PREFIX, STARTING_TIME, TIMED_OUT,
+            absences, check_id, check_instance, checked_key, classify, doubt, doubt_of_check, drain_key, drain_reason,
+            failing, failing_key_of, is_drain, is_drained, is_instance, is_loopback, list_key, parse_target, plain_key,
+            spelt,
         };
     }
 

@@ -99,9 +99,9 @@ async fn run_node(
     log: &Log,
 ) -> Result<ExitCode, AgentError> {
     let mut stop = Stop::listen().map_err(AgentError::Signals)?;
-    let on_hangup = reload::on_hangup(&loaded.settings).map_err(AgentError::Signals)?;
+    let hangup = reload::Hangup::listen().map_err(AgentError::Signals)?;
     let checks = Prepared::all(&loaded)?;
-    start::check_plaintext(&loaded).await?;
+    start::check_first(&loaded).await?;
 
     // Bind the ports before joining, so that peers never learn of a node that fails to start.
     let port = match loaded.settings.http.listen {
@@ -140,7 +140,7 @@ async fn run_node(
         failures: Arc::clone(&failures),
     });
     let leave = Arc::new(Notify::new());
-    let api = api(&cluster, settings, &shared_keys, reconfigurer, dns.clone(), Arc::clone(&leave));
+    let api = api(&cluster, settings, &shared_keys, Arc::clone(&reconfigurer), dns.clone(), Arc::clone(&leave));
     let (restored_history, stored_history) = oneshot::channel();
     let descriptors = Arc::<open_files::Descriptors>::default();
     let api = api.diagnostics(descriptors.clone()).stored_history(stored_history).build();
@@ -164,7 +164,7 @@ async fn run_node(
         tell_port(&cluster, &api, http.address);
     }
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
-    beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures.clone(), descriptors]));
+    beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures, descriptors]));
     beside.spawn(outages::log(api.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
     beside.spawn(Arc::clone(&writer).keep_stored());
@@ -173,9 +173,7 @@ async fn run_node(
         beside.spawn(dns.serve(catalogue));
     }
     beside.spawn(shared_keys.clone().keep_stored());
-    if let Some(on_hangup) = on_hangup {
-        beside.spawn(on_hangup(cluster.clone(), failures));
-    }
+    beside.spawn(hangup.reload(reconfigurer));
     if let Some(warning) = open_to_all(&cluster) {
         warn!("{}; {}", warning.text, warning.advice);
     }

@@ -65,7 +65,7 @@ impl<R: Runtime> Builder<R> {
     /// which helps with firewalls that filter by source. Datagrams always come from that address. If a peer does not
     /// answer within 250 ms, the node also dials it from the address that the system chooses. Default: on.
     pub fn dial_from_listen(mut self, is_on: bool) -> Self {
-        self.dials_from_listen = is_on;
+        self.options.dials_from_listen = is_on;
         self
     }
 

@@ -17,7 +17,7 @@ use crate::error::advertise::{AdvertiseError, OTHER_FORMS};
 use crate::error::start::StartError;
 use crate::runtime::Runtime;
 
-pub(crate) use host_name::{look_up, warn_of_keyword};
+pub(crate) use host_name::{look_up, mistaken_keyword};
 
 /// The parsed argument of [`Builder::advertise`](crate::Builder::advertise).
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -24,7 +24,7 @@ impl<R: Runtime> Builder<R> {
     ///
     /// Nodes on a [`MemoryNetwork`](crate::network::MemoryNetwork), in the simulator and on turmoil are exempt.
     pub fn allow_plaintext(mut self, is_allowed: bool) -> Self {
-        self.allows_plaintext = is_allowed;
+        self.options.allows_plaintext = is_allowed;
         self
     }
 
@@ -35,14 +35,15 @@ impl<R: Runtime> Builder<R> {
         #[cfg(not(feature = "key"))]
         let has_keys = false;
         let is_protected = has_keys || has_tls || self.network.has_certificates() || self.network.is_simulated();
-        let has_cluster_id = self.has_cluster_id || config.cluster_id != Config::new(config.node_id.clone()).cluster_id;
+        let has_cluster_id =
+            self.cluster_id.is_some() || config.cluster_id != Config::new(config.node_id.clone()).cluster_id;
 
-        let is_free = is_protected || (self.allows_plaintext && has_cluster_id);
+        let is_free = is_protected || (self.options.allows_plaintext && has_cluster_id);
         Confinement {
             reach: if is_free { Reach::Anywhere } else { Reach::Loopback },
             refusal: PlaintextError {
                 off_loopback: None,
-                allows_plaintext: self.allows_plaintext,
+                allows_plaintext: self.options.allows_plaintext,
                 has_cluster_id,
                 caller: self.caller,
             },

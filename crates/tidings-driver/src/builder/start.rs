@@ -5,17 +5,17 @@ use std::mem;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use futures_lite::future::Boxed;
 use tidings_core::internal::shared_map::MARKER_KEY;
 use tidings_core::internal::{Carriers, shared_map};
-use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId, SetError};
+use tidings_core::{Address, Config, Lifetime, Node, NodeId, SetError};
 use tracing::{Instrument, warn};
 
-use super::Builder;
 use super::advertise::{self, Advertise, loopback};
 use super::plaintext::Confinement;
+use super::{Builder, mistakes};
 use crate::cluster::Cluster;
 use crate::convert;
 use crate::encryption::Protection;
@@ -30,7 +30,7 @@ use crate::names::Names;
 use crate::names::lookups::check_seeds;
 use crate::network::source::Source;
 use crate::node::background::{awaited_at_shutdown, while_running};
-use crate::node::{Shared, SharedSettings, recording};
+use crate::node::{Shared, SharedSettings, Timeouts, recording};
 use crate::record::{self, RecordFile};
 use crate::remembered::{Remembered, StoredMembers, remember};
 use crate::runtime::Runtime;
@@ -38,9 +38,6 @@ use crate::runtime::clock::Clock;
 use crate::transport::Transport;
 use crate::transport::bind::Bound;
 use crate::transport::port::Port;
-
-const MAX_TIMEOUT_SETTING: Duration = Duration::from_secs(86_400);
-const MAX_EVENT_BUFFER: usize = 1 << 24;
 
 /// The validated settings that are needed before the core's node exists.
 struct Prepared {
@@ -60,16 +57,20 @@ impl Prepared {
 }
 
 impl<R: Runtime> Builder<R> {
-    /// Implements [`Builder::check`].
-    pub(super) fn dry_run(mut self) -> Result<(), StartError> {
-        let Prepared { listen, advertise, config, tls, .. } = self.prepare()?;
-        if let Some(Advertise::Address(address)) = &advertise {
-            advertise::warn_of_keyword::<R>(address);
+    /// Implements [`Builder::check`]. Returns the warnings.
+    pub(super) fn dry_run(mut self) -> Result<Vec<String>, StartError> {
+        let Prepared { listen, advertise, config, tls, confinement } = self.prepare()?;
+        let mut warnings = Vec::from_iter(mistakes::in_names(&config));
+        if !self.network.is_simulated() && self.network.host_ip().is_none() {
+            if let Some(Advertise::Address(address)) = &advertise {
+                warnings.extend(advertise::mistaken_keyword::<R>(address));
+            }
+            warnings.extend(mistakes::on_this_host::<R>(&listen, advertise.as_ref(), &config.seeds, confinement.reach));
         }
 
         // Port 0 is only replaced by binding a socket, so validate with a placeholder.
         let advertised = advertised_address(config.node_id.gossip_advertise_addr(), listen.port().max(1))?;
-        self.node(advertised, config, tls, false, Clock::start(R::now, R::suspended)).map(drop)
+        self.node(advertised, config, tls, false, Clock::start(R::now, R::suspended)).map(|_| warnings)
     }
 
     /// Implements [`Builder::start`]. The future is boxed, because the compiler would copy its code into each codegen
@@ -83,8 +84,10 @@ impl<R: Runtime> Builder<R> {
         R::available().map_err(StartError::Runtime)?;
         prepared.check_names::<R>().await?;
         let Prepared { listen, advertise, config, tls, confinement } = prepared;
+        mistakes::in_names(&config).for_each(|warning| warn!("{warning}"));
 
-        let transport = if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.transport };
+        let transport =
+            if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.options.transport };
         let Bound { listener, local_addr, datagrams, is_udp_taken } =
             Bound::new::<R>(&self.network, &listen, transport).await?;
         let (advertised, follower) = match &advertise {
@@ -98,6 +101,7 @@ impl<R: Runtime> Builder<R> {
         // A resolver may have changed its answer, and a custom network may bind or advertise any address.
         confinement.check("listen", &local_addr.into())?;
         confinement.check("advertise", &advertised)?;
+        let unheard = loopback::unheard(&advertised, local_addr, confinement.reach);
 
         let stored = match self.remembered.take() {
             Some(path) => Some(StoredMembers::read::<R>(path).await),
@@ -110,22 +114,23 @@ impl<R: Runtime> Builder<R> {
         let participation = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
 
         let mut node = recording::machine(node);
-        let max_datagram_bytes = protection.datagram_overhead().map(|overhead| self.max_datagram_bytes - overhead);
+        let max_datagram_bytes =
+            protection.datagram_overhead().map(|overhead| self.options.max_datagram_bytes - overhead);
         let record = self.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
 
         let own = own_addresses(local_addr, node.id().gossip_advertise_addr());
         let settings = SharedSettings {
             local_addr,
-            source: if self.dials_from_listen { Source::listening_at(local_addr) } else { Source::default() },
+            source: if self.options.dials_from_listen { Source::listening_at(local_addr) } else { Source::default() },
             network: self.network,
             seed_port: seed_port(&listen),
             timer: Box::new(R::timer()),
             report_panic: R::report_panic,
-            names: Names::new(clock, self.resolve_interval, own, u16::from_le_bytes([seed[0], seed[1]]).into())
+            names: Names::new(clock, self.options.resolve_interval, own, u16::from_le_bytes([seed[0], seed[1]]).into())
                 .restricted_by(node.config().clone()),
-            timeouts: self.timeouts,
+            timeouts: Timeouts { leave: self.options.leave_timeout, shutdown: self.options.shutdown_timeout },
             protection,
-            event_buffer: self.event_buffer,
+            event_buffer: self.options.event_buffer,
             remembered: remembered.as_ref().map_or(0, Remembered::expected),
             map_wake: participation.as_ref().map(|participation| Arc::clone(&participation.wake)),
             recording: record.as_ref().map(RecordFile::recording),
@@ -170,11 +175,16 @@ impl<R: Runtime> Builder<R> {
         R::spawn(run.instrument(shared.span.clone()));
 
         shared.read(|node, _| loopback::warn(node.id().gossip_advertise_addr(), node.seeds()));
+        if let Some(problem) = unheard {
+            while_running::<R>(&shared, loopback::show_until_called::<R>(Arc::clone(&shared), problem));
+        }
         if let Some(Advertise::Address(address)) = advertise
             && address.to_socket_addr().is_none()
-            && !advertise::warn_of_keyword::<R>(&address)
         {
-            R::spawn(advertise::look_up::<R>(address).instrument(shared.span.clone()));
+            match advertise::mistaken_keyword::<R>(&address) {
+                Some(warning) => warn!("{warning}"),
+                None => R::spawn(advertise::look_up::<R>(address).instrument(shared.span.clone())),
+            }
         }
 
         Ok(cluster)
@@ -183,7 +193,8 @@ impl<R: Runtime> Builder<R> {
     /// Validates each setting, and loads the TLS files.
     fn prepare(&mut self) -> Result<Prepared, StartError> {
         self.mistake.take().map_or(Ok(()), Err)?;
-        self.check_driver()?;
+        self.options.check()?;
+        self.record.as_ref().map_or(Ok(()), record::Target::check)?;
         let listen =
             self.listen.clone().transpose().map_err(|source| StartError::Address { field: "listen", source })?;
         let listen = listen.unwrap_or_else(|| self.network.local_addr().into());
@@ -196,7 +207,10 @@ impl<R: Runtime> Builder<R> {
             .tls
             .take()
             .map(|tls| {
-                Endpoint::new(tls.allow_world_readable_key(self.allows_world_readable_key), self.tls_name.clone())
+                Endpoint::new(
+                    tls.allow_world_readable_key(self.options.allows_world_readable_key),
+                    self.options.tls_name.clone(),
+                )
             })
             .transpose()?;
         #[cfg(not(feature = "tls-no-provider"))]
@@ -207,11 +221,11 @@ impl<R: Runtime> Builder<R> {
             let allowed = "possible on a network that has certificates itself; leave tls unset";
             return Err(StartError::Setting { field: "tls", value: "a second layer of TLS".into(), allowed });
         }
-        if has_certificates && self.tls_name.is_none() {
+        if has_certificates && self.options.tls_name.is_none() {
             let allowed = "allowed on a network with certificates; set a name that this node's certificate contains";
             return Err(StartError::Setting { field: "tls_name", value: "a missing name".into(), allowed });
         }
-        if (tls.is_some() || has_certificates) && self.transport == Transport::Udp {
+        if (tls.is_some() || has_certificates) && self.options.transport == Transport::Udp {
             let source = io::Error::new(io::ErrorKind::Unsupported, "TLS encrypts connections only");
             return Err(StartError::Datagrams { address: listen, source });
         }
@@ -225,7 +239,12 @@ impl<R: Runtime> Builder<R> {
 
         let confinement = self.confinement(&config, tls.is_some());
         let own = [("listen", &listen), ("advertise", config.node_id.gossip_advertise_addr())];
-        confinement.check_settings(own.into_iter().chain(config.seeds.iter().map(|seed| ("seeds", seed))))?;
+        let addresses = own.into_iter().chain(config.seeds.iter().map(|seed| ("seeds", seed)));
+        // A simulation may call its hosts anything.
+        if !self.network.is_simulated() {
+            addresses.clone().try_for_each(|(field, address)| mistakes::check_host(field, address))?;
+        }
+        confinement.check_settings(addresses)?;
         confinement.reach.apply(&mut config);
 
         Ok(Prepared { listen, advertise, config, tls, confinement })
@@ -233,17 +252,19 @@ impl<R: Runtime> Builder<R> {
 
     /// Returns the settings of the protocol, with the user's changes.
     fn protocol(&mut self, advertised: Address, seeds: Vec<Address>) -> Result<Config, StartError> {
-        let generation = match self.generation {
+        let generation = match self.options.generation {
             Some(generation) => generation,
             None => generation_from_wall_clock::<R>()?,
         };
-        let node_id = NodeId::with_tls_name(mem::take(&mut self.name), generation, advertised, self.tls_name.take());
+        let node_id =
+            NodeId::with_tls_name(mem::take(&mut self.name), generation, advertised, self.options.tls_name.take());
         let mut config = Config::new(node_id.clone());
-        config.seeds = seeds;
+        config.seeds.clone_from(&seeds);
         for change in mem::take(&mut self.changes) {
-            change(&mut config);
+            change(&mut config)?;
         }
         config.node_id = node_id;
+        mistakes::check_seeds_kept(&config, &seeds)?;
         check_seeds::<R>(&config.seeds)?;
         Ok(config)
     }
@@ -265,9 +286,12 @@ impl<R: Runtime> Builder<R> {
         #[cfg(feature = "key")]
         let keys = match self.keys.take() {
             Some(_) if tls.is_some() => return Err(crate::error::key::KeyError::Tls.into()),
-            Some(source) => {
-                Some(Keyring::new(source, self.allows_world_readable_key, config.cluster_id.clone(), R::random_seed)?)
-            }
+            Some(source) => Some(Keyring::new(
+                source,
+                self.options.allows_world_readable_key,
+                config.cluster_id.clone(),
+                R::random_seed,
+            )?),
             None => None,
         };
         #[cfg(not(feature = "key"))]
@@ -281,7 +305,7 @@ impl<R: Runtime> Builder<R> {
 
         let seed = R::random_seed().map_err(StartError::Random)?;
         let overhead = protection.datagram_overhead().filter(|_| has_datagrams);
-        let max_datagram_bytes = overhead.map_or(0, |overhead| self.max_datagram_bytes - overhead);
+        let max_datagram_bytes = overhead.map_or(0, |overhead| self.options.max_datagram_bytes - overhead);
         let carriers = Carriers { handshake: protection.handshake(), max_datagram_bytes };
         let mut node = Node::new(config, carriers, clock.now(), seed)?;
 
@@ -300,31 +324,6 @@ impl<R: Runtime> Builder<R> {
         }
         Ok((node, protection, seed))
     }
-
-    fn check_driver(&self) -> Result<(), StartError> {
-        let timeouts = [
-            ("leave_timeout", self.timeouts.leave),
-            ("shutdown_timeout", self.timeouts.shutdown),
-            ("resolve_interval", self.resolve_interval),
-        ];
-        for (field, timeout) in timeouts {
-            if timeout.is_zero() || timeout > MAX_TIMEOUT_SETTING {
-                let value = format!("{timeout:?}");
-                return Err(StartError::Setting { field, value, allowed: "more than 0 s and at most one day" });
-            }
-        }
-
-        if !(1..=MAX_EVENT_BUFFER).contains(&self.event_buffer) {
-            let value = self.event_buffer.to_string();
-            return Err(StartError::Setting { field: "event_buffer", value, allowed: "from 1 to 16777216 events" });
-        }
-        if !EndpointConfig::DATAGRAM_BYTES.contains(&self.max_datagram_bytes) {
-            let value = self.max_datagram_bytes.to_string();
-            return Err(StartError::Setting { field: "max_datagram_bytes", value, allowed: "from 256 to 65507 bytes" });
-        }
-
-        self.record.as_ref().map_or(Ok(()), record::Target::check)
-    }
 }
 
 /// Refuses what [`Builder::start`] would refuse before it opens a socket. For a caller that opens sockets of its own first.
@@ -334,6 +333,15 @@ impl<R: Runtime> Builder<R> {
 /// Returns the error of `start`.
 pub async fn check_addresses<R: Runtime>(mut builder: Builder<R>) -> Result<(), StartError> {
     builder.prepare()?.check_names::<R>().await
+}
+
+/// Like [`Builder::check`], but returns its warnings instead of logging them.
+///
+/// # Errors
+///
+/// Returns the error of `check`.
+pub fn check_quietly<R: Runtime>(builder: Builder<R>) -> Result<Vec<String>, StartError> {
+    builder.dry_run()
 }
 
 fn generation_from_wall_clock<R: Runtime>() -> Result<u64, StartError> {

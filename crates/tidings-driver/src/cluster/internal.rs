@@ -10,12 +10,19 @@ use super::WriteError;
 use crate::cluster::Cluster;
 use crate::group::Group;
 use crate::group::selector::Selector;
+use crate::node::refusals::RefusedName;
 use crate::notices::Notice;
 
 /// The present problems with the node's address and certificates.
 #[must_use]
 pub fn notices<R>(cluster: &Cluster<R>) -> Vec<Notice> {
     cluster.shared().notices.all()
+}
+
+/// The names under which nodes are being refused, because another certificate used them first.
+#[must_use]
+pub fn refused_names<R>(cluster: &Cluster<R>) -> Vec<RefusedName> {
+    cluster.shared().refused_names()
 }
 
 /// Whether this node has a key, and cannot tell yet whether the peers that share it are its cluster.

@@ -43,7 +43,7 @@ use crate::notices::Topic;
 pub struct Tls {
     source: Source,
     default_server_name: Option<String>,
-    server_auth_only: bool,
+    pub(crate) server_auth_only: bool,
     is_watched: bool,
 }
 

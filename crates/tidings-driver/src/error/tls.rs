@@ -13,6 +13,8 @@ use crate::files::PUBLIC_ADVICE;
 use crate::shell::shell_word;
 use crate::text::{WAIT_OR_FORCE, shown_path, some_names};
 
+pub(crate) const SUPPORTED_KEYS: &str = "a key of the type P-256, P-384, Ed25519, or RSA with 2048 to 4096 bits";
+
 /// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_tls`](crate::Cluster::reload_tls) rejected the
 /// TLS settings.
 ///
@@ -69,6 +71,11 @@ pub enum TlsError {
         /// The file.
         path: PathBuf,
     },
+    /// The private key is of a type that the cryptography provider lacks, or damaged.
+    UnsupportedKey {
+        /// The file.
+        path: PathBuf,
+    },
     /// The file of the private key is world-readable or world-writable.
     PublicKeyFile {
         /// The file.
@@ -101,7 +108,7 @@ pub enum TlsError {
         certificates: PathBuf,
         /// The file with the CAs.
         authorities: PathBuf,
-        /// The reason.
+        /// The reason, and its remedy.
         reason: String,
     },
     /// The node has no `tls_name`. Every node needs one unless [`server_auth_only`](crate::Tls::server_auth_only) is
@@ -178,6 +185,12 @@ impl fmt::Display for TlsError {
                 path.display(),
                 shell_word(&path.to_string_lossy())
             ),
+            TlsError::UnsupportedKey { path } => write!(
+                f,
+                "tls: the private key in {} is of an unsupported type, such as P-521 or short RSA, or damaged; issue a \
+                 certificate for {SUPPORTED_KEYS}",
+                path.display()
+            ),
             TlsError::PublicKeyFile { path } => write!(
                 f,
                 "tls: everybody on this machine can read or change the private key in {}; {PUBLIC_ADVICE}",
@@ -205,8 +218,7 @@ impl fmt::Display for TlsError {
             ),
             TlsError::UntrustedCertificate { certificates, authorities, reason } => write!(
                 f,
-                "tls: peers that trust the CAs in {} would reject the certificate in {}: {reason}; append the \
-                 intermediate certificates to the node's own, or make all nodes trust its CA first",
+                "tls: peers that trust the CAs in {} would reject the certificate in {}: {reason}",
                 authorities.display(),
                 certificates.display()
             ),
@@ -251,6 +263,7 @@ impl Error for TlsError {
             | TlsError::NoCertificate { .. }
             | TlsError::UnusableCertificate { .. }
             | TlsError::EncryptedKey { .. }
+            | TlsError::UnsupportedKey { .. }
             | TlsError::PublicKeyFile { .. }
             | TlsError::CertificateNotFirst { .. }
             | TlsError::CertificateExpired { .. }

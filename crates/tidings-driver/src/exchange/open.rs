@@ -223,6 +223,7 @@ impl OpenExchange {
         let dialled = match end {
             End::Completed => DialResult::Answered,
             End::Rejected(Rejected::OwnPacket) | End::Failed(Failure::OnlyItself) => DialResult::ThisNode,
+            End::Failed(Failure::Unreached(_)) if self.shared.missed_itself(&self.address) => DialResult::ThisNode,
             End::Failed(Failure::Superseded | Failure::Withdrawn) => return,
             _ => DialResult::Failed { outcome: self.outcome, reason: &self.reason },
         };

@@ -115,8 +115,11 @@ impl Shared {
                 // A separate call site, so that a log that rate-limits each call site does not drop deaths because of
                 // other warnings.
                 EventKind::NodeDied { .. } => warn!(parent: &self.span, "{kind:#}"),
+                EventKind::NameRefused { node, other } => {
+                    self.refusals.note(self.clock.system_now(), node, other);
+                    warn!(parent: &self.span, "{kind:#}");
+                }
                 EventKind::NodeConflict { .. }
-                | EventKind::NameRefused { .. }
                 | EventKind::OtherCluster { .. }
                 | EventKind::Isolated { .. }
                 | EventKind::VersionRefused { .. }

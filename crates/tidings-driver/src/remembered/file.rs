@@ -46,7 +46,8 @@ fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
     }
 
     let text = str::from_utf8(bytes).map_err(|error| format!("the file is not text: {error}"))?;
-    let mut lines = text.lines();
+    // An editor may have added blank lines.
+    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
     if lines.next() != Some(FIRST_LINE) {
         return Err(format!("the first line is not {FIRST_LINE:?}"));
     }

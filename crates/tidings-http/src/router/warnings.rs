@@ -26,6 +26,7 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
         .all(|member| member.id == snapshot.self_id || !matches!(member.liveness, Liveness::Live | Liveness::Suspect));
     conflicts(api)
         .into_iter()
+        .chain(refused_names(api))
         .chain(isolated(api))
         .chain(silent_seeds(seeds, is_alone, (api.runtime.now)()))
         .chain(differing_settings(snapshot))
@@ -80,6 +81,21 @@ fn conflicts(api: &ClusterApi) -> Vec<Warning> {
         }
     });
     conflicts.collect()
+}
+
+fn refused_names(api: &ClusterApi) -> impl Iterator<Item = Warning> {
+    const ADVICE: &str = "if the refused node has the wrong name or certificate, correct that; otherwise stop or rename \
+                          the node that used the name first, and have every agent forget it";
+    let now = (api.runtime.now)();
+    let certificate = |id: &NodeId| match id.tls_name() {
+        Some(name) => format!("the certificate for {name:?} at {}", id.gossip_advertise_addr()),
+        None => format!("a node without a certificate at {}", id.gossip_advertise_addr()),
+    };
+    internal::refused_names(&api.cluster).into_iter().map(move |it| {
+        let (name, owner, refused) = (it.owner.name(), certificate(&it.owner), certificate(&it.refused));
+        let text = format!("the name {name:?} is refused to {refused}, because {owner} used it first");
+        Warning::new("name-refused", text, now.saturating_duration_since(it.since), ADVICE).about([name])
+    })
 }
 
 /// Says from which IP addresses these processes have lately called, as the end of a sentence.

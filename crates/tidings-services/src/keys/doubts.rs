@@ -1,6 +1,6 @@
 //! Notices keys that are accepted, but probably do not register or drain what their writer meant.
 
-use super::{DRAIN_PREFIX, INSTANCE_PREFIX, Role, SERVICE_PREFIX, classify, parse_target};
+use super::{DRAIN_PREFIX, INSTANCE_PREFIX, Role, SERVICE_PREFIX, classify, parse_target, plain_key};
 
 /// Says what such a key does, and what to write. `value` is `None` if it is not known yet.
 #[must_use]
@@ -29,8 +29,24 @@ pub fn doubt(key: &str, value: Option<&str>) -> Option<String> {
                 let advice = format!("write {DRAIN_PREFIX}NAME/ID or {DRAIN_PREFIX}NAME/* in lower case");
                 ("drains nothing".to_owned(), advice)
             }
-            _ => return None,
+            _ => {
+                let prefixes = ["services.", "service/", "services/", "service_", "service-", "Service."];
+                let by_prefix = prefixes.into_iter().find_map(|prefix| key.strip_prefix(prefix));
+                return missed_service(key, by_prefix.or(key.strip_suffix(".service"))?, value?);
+            }
         },
     };
     Some(format!("the key {key:?} {effect}; {advice}"))
+}
+
+/// Like [`doubt`], for the key of a check. Other programs name a check after its service alone.
+#[must_use]
+pub fn doubt_of_check(key: &str, value: &str) -> Option<String> {
+    doubt(key, Some(value)).or_else(|| if key.contains('.') { None } else { missed_service(key, key, value) })
+}
+
+/// Warns of a key that seems meant for the service `name`, if its value is an address.
+fn missed_service(key: &str, name: &str, value: &str) -> Option<String> {
+    parse_target(value).ok().filter(|_| !name.is_empty())?;
+    Some(format!("the key {key:?} registers no service; to register one, write {:?}", plain_key(name)))
 }

@@ -7,6 +7,8 @@ use std::fmt::Write as _;
 
 use tidings_driver::internal::{command_line, shell_word};
 
+use crate::keys::{RAISE_TIMEOUT, TIMED_OUT};
+
 const PROGRAM: &str = "tidings";
 const FORGET: &str = "forget --everywhere";
 /// Advice has at most this many commands. The list shows the next ones once these have been run.
@@ -37,6 +39,11 @@ impl<'a> Remedy<'a> {
         Remedy { place: Place::Here, verb: FORGET, arguments: vec![member.to_owned()] }
     }
 
+    /// Unlike a request to forget a member everywhere, this releases its name for another certificate.
+    pub(super) fn release(name: &str) -> Remedy<'a> {
+        Remedy { verb: "forget", ..Remedy::forget(name) }
+    }
+
     pub(super) fn stop_and_forget(member: &'a str) -> Remedy<'a> {
         Remedy { place: Place::AfterStop(member), ..Remedy::forget(member) }
     }
@@ -56,6 +63,15 @@ impl<'a> Remedy<'a> {
     fn command(&self) -> Option<String> {
         let arguments = Vec::from_iter(self.arguments.iter().map(String::as_str));
         command_line(&format!("{PROGRAM} {}", self.verb), &[], &arguments)
+    }
+}
+
+/// Returns the advice to `repair` what fails for these `reasons`, and a way out if a probe has timed out.
+pub(super) fn or_raise_timeout<'a>(repair: &str, mut reasons: impl Iterator<Item = &'a str>) -> String {
+    if reasons.any(|reason| reason.contains(TIMED_OUT)) {
+        format!("{repair}; {RAISE_TIMEOUT}")
+    } else {
+        repair.to_owned()
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings_driver::{Liveness, Member, NodeId, Outcome, ReportedSettings, Snapshot};
 
-use super::advice::{Remedy, advice};
+use super::advice::{Remedy, advice, or_raise_timeout};
 use super::problem::{Problem, Severity, before, distinct, first_few};
 use crate::catalogue::survey::MAX_REASON_CHARS;
 use crate::health::{FailingCheck, Report};
@@ -149,12 +149,9 @@ fn failing_checks(checks: &[FailingCheck<'_>], now_ms: u64) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (key, cases) in by_key {
         let text = format!("the check {key:.200} fails at {}", first_few(&names(&cases), ", "));
-        problems.push(warning(
-            "check-failing",
-            text,
-            &cases,
-            "look at the program that it checks, or remove the check",
-        ));
+        let reasons = cases.iter().filter_map(|case| case.why.as_deref());
+        let advice = or_raise_timeout("look at the program that it checks, or remove the check", reasons);
+        problems.push(warning("check-failing", text, &cases, &advice));
     }
     problems
 }

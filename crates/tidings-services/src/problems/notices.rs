@@ -46,6 +46,10 @@ impl Circumstances<'_> {
             }
             // Each restart of an agent may begin a hold. A dead member has an entry of its own.
             "members-held" => (Severity::Note, or_forget(notice.advice, &mut named)),
+            "name-refused" => {
+                let condition = "To hand the name over at this agent";
+                (Severity::Warning, advice(notice.advice, condition, named.map(Remedy::release)))
+            }
             "instances-restored" => (Severity::Warning, or_forget(notice.advice, &mut named)),
             "settings-differ" | "no-data-dir" | "open-to-all" | "shared-default-id" | "shared-sole-seed"
             | "throttled" => (Severity::Note, notice.advice.to_owned()),

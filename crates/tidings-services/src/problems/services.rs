@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidings_driver::{Address, Liveness, Member, Snapshot};
 
-use super::advice::{Remedy, advice};
+use super::advice::{Remedy, advice, or_raise_timeout};
 use super::problem::{Problem, Severity, before, distinct, first_few};
 use crate::catalogue::Catalogue;
 use crate::catalogue::survey::{InstanceHealth, State, survey_of};
@@ -196,7 +196,8 @@ impl<'a> Evidence<'a> {
             remedy => Some(remedy),
         });
         let repair = "restore an instance, or its agent; 'tidings services' has the state of each";
-        let advice = advice(repair, "If the service is retired", remedies.chain(ended));
+        let repair = or_raise_timeout(repair, causes.iter().map(String::as_str));
+        let advice = advice(&repair, "If the service is retired", remedies.chain(ended));
 
         Some(Problem {
             service: Some(service.to_owned()),
@@ -229,7 +230,8 @@ impl<'a> Evidence<'a> {
                 (format!("{} instances of {service} {plural} at {}", instances.len(), first_few(&members, ", ")), None)
             }
         };
-        let advice = advice(repair, condition, instances.iter().filter_map(|instance| self.remedy(service, instance)));
+        let repair = or_raise_timeout(repair, instances.iter().map(|instance| &*instance.why));
+        let advice = advice(&repair, condition, instances.iter().filter_map(|instance| self.remedy(service, instance)));
 
         Problem {
             service: Some(service.to_owned()),

@@ -11,6 +11,7 @@ mod field;
 mod file;
 mod key_values;
 mod paths;
+mod ports;
 mod preset;
 mod print;
 mod probe;
@@ -23,20 +24,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings_services::internal::keys;
-use tidings_tokio::internal::{is_secret_path, shown_path};
+use tidings_tokio::internal::{is_secret_path, settings as node, shown_path};
 
 pub(crate) use self::args::AgentArgs;
 pub(crate) use self::dns::DnsSettings;
 pub(crate) use self::environment::Environment;
 pub(crate) use self::error::ConfigError;
 pub(crate) use self::field::socket;
-use self::field::{Field, Given, Place};
+use self::field::{Field, Given};
 pub(crate) use self::print::print;
 pub(crate) use self::settings::{LogFormat, LogSettings, Settings};
 use self::table::{SETTINGS, Setting};
 use super::checks::IP_PLACEHOLDER;
 use super::log;
-use crate::words::{may_hold_secret, plain};
+use crate::words::plain;
 
 const LONGEST_HTTP_TIMEOUT: Duration = Duration::from_hours(24);
 
@@ -94,18 +95,14 @@ impl Loaded {
             loaded.add_directory(directory)?;
         }
         loaded.take_rust_log(environment)?;
-        for setting in SETTINGS {
+        for setting in SETTINGS.iter() {
             let variable = setting.env();
             if let Some(text) = environment.get(&variable)? {
-                let words = match setting.field {
-                    Field::Pairs(_) => parts(text),
-                    _ => vec![text.to_string()],
-                };
-                loaded.put(setting, Given::Words(&words), Origin::Environment(variable))?;
+                loaded.put(setting, Given::Text(text), Origin::Environment(variable))?;
             }
         }
         for (setting, words) in &args.given {
-            loaded.put(setting, Given::Words(words), Origin::Flag(setting.flag()))?;
+            loaded.put(setting, setting.field.of_flag(words), Origin::Flag(setting.flag()))?;
         }
         let slip = |(variable, meant)| {
             format!("the variable {variable} is not a setting and has no effect; did you mean {meant}?")
@@ -161,7 +158,7 @@ impl Loaded {
         }
 
         let secrets = ["key_file", "tls.key", "http.token_file", "http.read_token_file"];
-        if self.settings.allows_world_readable_key && !secrets.iter().any(|name| changed.contains(name)) {
+        if self.settings.node.options.allows_world_readable_key && !secrets.iter().any(|name| changed.contains(name)) {
             let subject = self.subject("allow_world_readable_key");
             self.doubts
                 .push(format!("{subject} has no effect without key_file, tls.key or a token file; set that too"));
@@ -192,7 +189,7 @@ impl Loaded {
         };
         match (log::own_part(plain(filter)), Setting::named("log.filter")) {
             (own, Some(setting)) if !own.is_empty() => {
-                self.put(setting, Given::Words(&[own]), Origin::Environment(RUST_LOG.to_string()))
+                self.put(setting, Given::Text(&own), Origin::Environment(RUST_LOG.to_string()))
             }
             _ => {
                 let doubt = format!(
@@ -207,7 +204,7 @@ impl Loaded {
     /// Warns if the cluster id or a published value has surrounding blanks or quotes, since those are kept verbatim.
     fn doubt_ends(&mut self) {
         let is_odd = |text: &str| plain(text) != text;
-        let cluster_id = &self.settings.protocol.cluster_id;
+        let cluster_id = &self.settings.node.protocol.cluster_id;
         let doubt = |subject: String, text: &str| {
             format!("{subject} is {text:?}; are the blanks or quotes at its ends part of it?")
         };
@@ -217,7 +214,7 @@ impl Loaded {
         }
         // In a file, the quotes around a value show where it ends.
         if !matches!(self.origin("key_values"), Some(Origin::File(_))) {
-            let odd = self.settings.key_values.iter().filter(|(_, value)| is_odd(value));
+            let odd = self.settings.node.key_values.iter().filter(|(_, value)| is_odd(value));
             doubts.extend(
                 odd.map(|(key, value)| doubt(format!("{}: the value of {key:?}", self.subject("key_values")), value)),
             );
@@ -227,17 +224,31 @@ impl Loaded {
 
     /// Returns the keys of `key_values` and `checks`, each after its setting, and with its value unless that is a template.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (&'static str, &String, Option<&str>)> {
-        let Settings { key_values, checks, .. } = &self.settings;
-        let fixed = key_values.iter().map(|(key, value)| ("key_values", key, Some(&**value)));
+        let Settings { node, checks, .. } = &self.settings;
+        let fixed = node.key_values.iter().map(|(key, value)| ("key_values", key, Some(&**value)));
         fixed.chain(checks.iter().map(|it| ("checks", &it.key, (!it.is_template).then_some(&*it.value))))
     }
 
     /// Warns of keys that probably do not register or drain what was meant.
     fn doubt_instances(&mut self) {
-        let doubts = self.keys().filter_map(|(setting, key, value)| {
-            keys::doubt(key, value).map(|doubt| format!("{}: {doubt}", self.subject_of_key(setting, key)))
+        // Any address of this host has the form of this one.
+        const EXAMPLE_IP: &str = "10.0.0.5";
+
+        let of_pairs =
+            self.settings.node.key_values.iter().map(|(key, value)| ("key_values", key, keys::doubt(key, Some(value))));
+        let of_checks = self.settings.checks.iter().map(|check| {
+            let doubt = match check.is_template {
+                true => keys::doubt_of_check(&check.key, &check.value.replace(IP_PLACEHOLDER, EXAMPLE_IP))
+                    .map(|doubt| doubt.replace(&format!("{EXAMPLE_IP}:"), &format!("{IP_PLACEHOLDER}:"))),
+                false => keys::doubt_of_check(&check.key, &check.value),
+            };
+            ("checks", &check.key, doubt)
         });
-        let doubts = Vec::from_iter(doubts);
+        let doubts = of_pairs.chain(of_checks);
+        let doubts =
+            Vec::from_iter(doubts.filter_map(|(setting, key, doubt)| {
+                Some(format!("{}: {}", self.subject_of_key(setting, key), doubt?))
+            }));
         self.doubts.extend(doubts);
     }
 
@@ -254,14 +265,15 @@ impl Loaded {
                 setting.env()
             ))
         };
-        let doubts: Vec<_> = self.settings.key_values.iter().filter_map(doubt).collect();
+        let doubts: Vec<_> = self.settings.node.key_values.iter().filter_map(doubt).collect();
         self.doubts.extend(doubts);
     }
 
     /// Warns if a path in the settings file exists relative to that file but not relative to the working directory.
     fn doubt_relative_paths(&mut self) {
-        for (name, place) in files() {
-            let (Some(Origin::File(file)), Some(path)) = (self.origins.get(name), place(&mut self.settings)) else {
+        for Setting { name, field, .. } in SETTINGS.iter() {
+            let (Some(Origin::File(file)), Some(path)) = (self.origins.get(name), field.file(&mut self.settings))
+            else {
                 continue;
             };
             let beside = file.parent().map(|folder| folder.join(&path)).and_then(|beside| beside.canonicalize().ok());
@@ -275,8 +287,8 @@ impl Loaded {
     /// Returns a copy that is safe to print: credentials in headers and queries, and secrets in place of a path, are redacted.
     pub(crate) fn without_secrets(&self) -> Loaded {
         let mut copy = self.clone();
-        for (_, place) in files() {
-            if let Some(path) = place(&mut copy.settings).as_mut().filter(|path| is_secret_path(path)) {
+        for setting in SETTINGS.iter() {
+            if let Some(path) = setting.field.file(&mut copy.settings).filter(|path| is_secret_path(path)) {
                 *path = shown_path(path).into();
             }
         }
@@ -298,11 +310,11 @@ impl Loaded {
     /// name, and clears the paths that do not exist here. Returns those paths with their setting names.
     pub(crate) fn be_a_template(&mut self) -> Vec<(&'static str, PathBuf)> {
         // The key may be completed like the name, or be among the files that do not exist here.
-        if self.lacks_a_name() || self.settings.key_file.is_some() || self.settings.tls.certificates.is_some() {
-            (self.settings.allows_plaintext, self.settings.has_cluster_id) = (true, true);
+        if self.lacks_a_name() || self.settings.has_credentials() {
+            self.settings.excuse_credentials();
         }
         if self.lacks_a_name() {
-            self.settings.name = "any".to_string();
+            self.settings.node.name = "any".to_string();
         }
         let absent: Vec<_> = self.named_files().into_iter().filter(|(_, file)| !file.exists()).collect();
         let settings = &mut self.settings;
@@ -310,21 +322,19 @@ impl Loaded {
             match *name {
                 "http.token_file" => settings.http.token_file = None,
                 "http.read_token_file" => settings.http.read_token_file = None,
-                "key_file" => settings.key_file = None,
                 "ca_file" => {
                     for request in settings.checks.iter_mut().filter_map(|check| check.probe.request.as_mut()) {
                         request.https.take_if(|https| !https.ca_file.exists());
                     }
                 }
-                // Keeps an incomplete set of TLS files, because an unset path is an error on every machine.
-                _ => settings.tls.without_files(),
+                name => settings.skip_file(name),
             }
         }
         absent
     }
 
     fn lacks_a_name(&self) -> bool {
-        self.settings.name.is_empty() && self.origin("name").is_none()
+        self.settings.node.name.is_empty() && self.origin("name").is_none()
     }
 
     /// Validates the rules that parsing a single setting cannot check.
@@ -357,7 +367,7 @@ impl Loaded {
             let advice = "it needs the API: set --http too".to_string();
             return Err(self.wrong("http.announce", "true".to_string(), advice));
         }
-        for (key, _) in &self.settings.key_values {
+        for (key, _) in &self.settings.node.key_values {
             if self.settings.checks.iter().any(|check| check.writes(key)) {
                 let subject = format!("{}: the key {key:?}", self.subject_of_key("key_values", key));
                 let advice = "remove it here, since the check publishes it".to_string();
@@ -373,6 +383,8 @@ impl Loaded {
                 return Err(self.wrong(name, format!("{timeout:?}"), advice));
             }
         }
+        self.check_ports()?;
+        self.check_data_dir()?;
         self.check_dns()
     }
 
@@ -389,7 +401,7 @@ impl Loaded {
     /// Parses `text`, the content of the settings file at `path`, and applies its settings.
     pub(crate) fn read_text(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
         for (setting, mut value) in file::settings(path, text)? {
-            if let (Field::Pairs(_), toml::Value::Table(table)) = (setting.field, &mut value) {
+            if let ("key_values", toml::Value::Table(table)) = (setting.name, &mut value) {
                 *table = key_values::flatten(path, table)?;
                 self.doubts.extend(key_values::doubts(path, table));
             }
@@ -427,32 +439,13 @@ fn main_file(args: &AgentArgs, environment: &Environment) -> Result<Option<PathB
     Ok(path.filter(|path| !path.as_os_str().is_empty()))
 }
 
-/// Returns the name and accessor of each setting that is a file path.
-fn files() -> impl Iterator<Item = (&'static str, Place<Option<PathBuf>>)> {
-    SETTINGS.iter().filter_map(|setting| match setting.field {
-        Field::File(place) => Some((setting.name, place)),
-        _ => None,
-    })
-}
-
-/// Splits a variable's value into its comma-separated `KEY=VALUE` pairs.
-fn parts(text: &str) -> Vec<String> {
-    plain(text).split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_string).collect()
-}
-
 /// Formats a value for an error message. Truncates long values and hides those that look like secrets.
 fn shown(given: Given<'_>) -> String {
-    let whole = match given {
+    node::shown(match given {
         Given::Words(words) => format!("{:?}", words.join(",")),
+        Given::Text(text) => format!("{text:?}"),
         Given::Toml(value) => value.to_string(),
-    };
-    if may_hold_secret(&whole) {
-        return "not shown, because it may hold a secret".to_string();
-    }
-    match whole.char_indices().nth(60) {
-        Some((cut, _)) => format!("{}…", &whole[..cut]),
-        None => whole,
-    }
+    })
 }
 
 #[cfg(test)]

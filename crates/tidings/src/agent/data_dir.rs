@@ -15,6 +15,7 @@ mod map_file;
 mod map_lost;
 mod map_origin;
 mod map_store;
+mod ownership;
 mod store;
 mod table;
 
@@ -73,7 +74,7 @@ struct Directory {
 }
 
 fn owner(settings: &Settings) -> Owner {
-    Owner { name: settings.name.clone(), cluster_id: settings.protocol.cluster_id.clone() }
+    Owner { name: settings.node.name.clone(), cluster_id: settings.node.protocol.cluster_id.clone() }
 }
 
 impl DataDir {
@@ -84,7 +85,13 @@ impl DataDir {
 
         let path = settings.data_dir.clone().map_or_else(|| location::default_for(&owner(settings)), Ok);
         let path = path.map_err(|error| refusal(None, error.into()))?;
-        DataDir::open_at(&path, settings).map_err(|error| refusal(Some(path), error))
+        match (ownership::foreign_file(&path), DataDir::open_at(&path, settings)) {
+            (Some(cause), Err(DataError::Io(_))) => Err(refusal(Some(path), DataError::OtherUser(cause))),
+            (cause, opened) => {
+                cause.inspect(|cause| warn!("data_dir {}: {cause}", path.display()));
+                opened.map_err(|error| refusal(Some(path), error))
+            }
+        }
     }
 
     fn open_at(path: &Path, settings: &Settings) -> Result<DataDir, DataError> {
@@ -95,7 +102,8 @@ impl DataDir {
         let mut table = Table::new(rows, now);
 
         // A node keeps its own keys when only its cluster id changes.
-        if let Some(other) = store.other_owner().filter(|other| other.name != settings.name && table.has_keys(now)) {
+        if let Some(other) = store.other_owner().filter(|other| other.name != settings.node.name && table.has_keys(now))
+        {
             return Err(DataError::OtherNode(other.clone()));
         }
         former::take_over(path, &store, &owner(settings))?;
@@ -115,8 +123,8 @@ impl DataDir {
             was_abandoned,
         });
 
-        let open_map = || MapStore::open(Arc::clone(&directory), &settings.protocol.cluster_id, &[]);
-        Ok(DataDir { map_store: settings.has_shared_keys.then(open_map), directory })
+        let open_map = || MapStore::open(Arc::clone(&directory), &settings.node.protocol.cluster_id, &[]);
+        Ok(DataDir { map_store: settings.node.has_shared_map.then(open_map), directory })
     }
 
     /// Returns the file in which the node remembers its members.

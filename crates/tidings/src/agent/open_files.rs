@@ -22,12 +22,12 @@ pub(super) fn share_out(settings: &mut Settings) {
     let Some(limit) = raised_limit() else { return };
     let dns = if settings.dns.listen.is_some() { dns::MAX_DESCRIPTORS } else { 0 };
     let others = OTHERS + WAITING_ROOM + dns + settings.checks.len();
-    let reserve = settings.protocol.max_concurrent_gossip.saturating_add(others);
+    let reserve = settings.node.protocol.max_concurrent_gossip.saturating_add(others);
     let http = if settings.http.listen.is_some() { settings.http.max_connections } else { 0 };
-    let gossip = settings.protocol.limits.max_accepted_exchanges;
+    let gossip = settings.node.protocol.limits.max_accepted_exchanges;
     let Some([http, gossip]) = shares(limit.saturating_sub(reserve), [http, gossip]) else { return };
     warn!("the limit of {limit} open files allows only {gossip} gossip and {http} HTTP connections; raise ulimit -n");
-    settings.protocol.limits.max_accepted_exchanges = gossip;
+    settings.node.protocol.limits.max_accepted_exchanges = gossip;
     settings.http.max_connections = http;
     settings.http.max_streams = settings.http.max_streams.min((http / 2).max(1));
 }

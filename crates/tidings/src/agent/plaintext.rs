@@ -1,11 +1,8 @@
 //! An agent needs a key, certificates or `allow_plaintext`, on loopback too: it serves DNS, and triggers commands.
 
-use tidings_tokio::Builder;
-use tidings_tokio::internal::{Caller, called_by};
+use tidings_tokio::internal::Caller;
 
-use super::config::Settings;
-
-const AGENT: Caller = Caller {
+pub(super) const AGENT: Caller = Caller {
     trusts_own_host: false,
     create_key: "tidings keygen cluster.key",
     key: "--key-file cluster.key",
@@ -15,9 +12,3 @@ const AGENT: Caller = Caller {
     place: "Each flag is also a variable, such as TIDINGS_ALLOW_PLAINTEXT=true or TIDINGS_CLUSTER_ID=default-cluster, and an \
             entry in the settings file, such as allow_plaintext = true.",
 };
-
-/// Passes on what decides whether the node may do without a key or certificates.
-pub(super) fn configure(builder: Builder, settings: &Settings) -> Builder {
-    let builder = called_by(builder, &AGENT).allow_plaintext(settings.allows_plaintext);
-    if settings.has_cluster_id { builder.cluster_id(&settings.protocol.cluster_id) } else { builder }
-}

@@ -22,7 +22,10 @@ pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) ->
     for (name, path) in absent {
         warn!("{name}: there is no {} on this machine, so it was not checked", shown_path(&path));
     }
-    let checked = start::check(&loaded).and_then(|()| Ok(Prepared::all(&loaded)?));
+    let checked = start::check(&loaded).and_then(|warnings| {
+        warnings.iter().for_each(|warning| warn!("{warning}"));
+        Ok(Prepared::all(&loaded)?)
+    });
     log.finish();
     checked.map(|_| ExitCode::SUCCESS)
 }

@@ -65,12 +65,9 @@ impl Configuration {
         let old = &self.in_force.settings;
         let new = &read.settings;
         let mut next = read.clone();
-        next.settings = Settings {
-            checks: new.checks.clone(),
-            key_values: new.key_values.clone(),
-            seeds: new.seeds.clone(),
-            ..old.clone()
-        };
+        next.settings = Settings { checks: new.checks.clone(), ..old.clone() };
+        next.settings.node.key_values.clone_from(&new.node.key_values);
+        next.settings.node.seeds.clone_from(&new.node.seeds);
         next.settings.log.filter.clone_from(&new.log.filter);
         start::check(&next)?;
 
@@ -100,6 +97,21 @@ impl Reconfigurer {
 
         writer.settle().await;
         answer
+    }
+
+    /// Reloads the credentials and the settings, each even if the other fails. Only the log and the notices have the outcome.
+    pub(super) async fn reload_what_works(self: Arc<Self>) {
+        let mut configuration = Arc::clone(&self.configuration).lock_owned().await;
+        let writer = Arc::clone(&self.writer);
+
+        let done = tokio::task::spawn_blocking(move || {
+            let _ = self.failures.credentials.observe(reload::credentials(&self.cluster, false));
+            let _ = self.failures.settings.observe(self.reload_settings(&mut configuration));
+        });
+        if let Err(error) = done.await {
+            error!("the reload did not complete: {error}");
+        }
+        writer.settle().await;
     }
 
     fn plan(&self, configuration: &Configuration) -> Result<Plan, AgentError> {
@@ -134,8 +146,10 @@ impl Reconfigurer {
         let Plan { next, log_filter, changes, needs_restart, .. } = plan;
         let previous = std::mem::replace(&mut configuration.in_force, next).settings;
         let Loaded { settings, doubts, .. } = &configuration.in_force;
-        if settings.seeds != previous.seeds {
-            self.cluster.set_seeds(&settings.seeds).map_err(|error| format!("the seeds were not applied: {error}"))?;
+        if settings.node.seeds != previous.node.seeds {
+            self.cluster
+                .set_seeds(&settings.node.seeds)
+                .map_err(|error| format!("the seeds were not applied: {error}"))?;
         }
         self.log_filter.reload(log_filter).map_err(|error| format!("log.filter was not applied: {error}"))?;
 
@@ -219,7 +233,7 @@ fn describe(error: AgentError) -> String {
 }
 
 fn pairs(settings: &Settings) -> BTreeMap<&str, &str> {
-    settings.key_values.iter().map(|(key, value)| (&**key, &**value)).collect()
+    settings.node.key_values.iter().map(|(key, value)| (&**key, &**value)).collect()
 }
 
 /// Returns the keys that were added, changed or removed.

@@ -1,17 +1,13 @@
-//! Reads the TLS files or the key file again, on SIGHUP and on request. Without either, the signal ends the process, as
-//! usual when a terminal closes.
+//! Reads the TLS files or the key file again.
 
 mod failures;
-
-use std::io;
-use std::pin::Pin;
-use std::sync::Arc;
+mod hangup;
 
 use tidings_tokio::Cluster;
 use tracing::{error, info};
 
 pub(super) use self::failures::ReloadFailures;
-use super::Settings;
+pub(super) use self::hangup::Hangup;
 use crate::words::{KEY_IDS, keys_in_use};
 
 /// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.
@@ -66,35 +62,3 @@ fn read_again(cluster: &Cluster, is_forced: bool) -> Result<bool, String> {
     let _ = (cluster, is_forced);
     Ok(false)
 }
-
-/// Catches SIGHUP from now on, if the node has a key file or TLS. Returns the task that reloads on each signal,
-/// including one that came while the node started.
-#[cfg(all(unix, any(feature = "key", feature = "tls")))]
-pub(super) fn on_hangup(settings: &Settings) -> io::Result<Option<HangupTask>> {
-    use tokio::signal::unix::{SignalKind, signal};
-
-    use super::service;
-
-    if settings.key_file.is_none() && settings.tls.certificates.is_none() {
-        return Ok(None);
-    }
-    let mut hangup = signal(SignalKind::hangup())?;
-    let task = |cluster: Cluster, failures: Arc<ReloadFailures>| async move {
-        while hangup.recv().await.is_some() {
-            service::reloading();
-            let (cluster, failures) = (cluster.clone(), Arc::clone(&failures));
-            // `credentials` logs its own outcome.
-            let _ =
-                tokio::task::spawn_blocking(move || failures.credentials.observe(credentials(&cluster, false))).await;
-            service::ready();
-        }
-    };
-    Ok(Some(Box::new(|cluster, failures| Box::pin(task(cluster, failures)))))
-}
-
-#[cfg(not(all(unix, any(feature = "key", feature = "tls"))))]
-pub(super) fn on_hangup(_: &Settings) -> io::Result<Option<HangupTask>> {
-    Ok(None)
-}
-
-type HangupTask = Box<dyn FnOnce(Cluster, Arc<ReloadFailures>) -> Pin<Box<dyn Future<Output = ()> + Send>>>;

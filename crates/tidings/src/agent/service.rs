@@ -30,9 +30,9 @@ pub(super) fn ready() {
 }
 
 /// Notifies the service manager that a reload has begun. [`ready`] reports its end.
-#[cfg(all(unix, any(feature = "key", feature = "tls")))]
 pub(super) fn reloading() {
     // The service manager uses the timestamp to match this notification to its reload request.
+    #[cfg(unix)]
     match NotifyState::monotonic_usec_now() {
         Ok(now) => tell(&[NotifyState::Reloading, now]),
         Err(error) => warn!(%error, "cannot read the system's clock"),

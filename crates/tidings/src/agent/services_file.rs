@@ -54,7 +54,7 @@ impl ServicesFile {
     ) -> Arc<ServicesFile> {
         Arc::new(ServicesFile {
             path,
-            cluster_id: settings.protocol.cluster_id.clone(),
+            cluster_id: settings.node.protocol.cluster_id.clone(),
             cluster: cluster.clone(),
             hold: settings.service_hold,
             catalogue,

@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use tidings_services::internal::keys::{check_instance, classify};
 use tidings_services::internal::registry::{self, Input, Registrations, Registry, Source};
-#[cfg(not(all(feature = "key", feature = "tls")))]
-use tidings_tokio::internal::shown_path;
-use tidings_tokio::internal::{check_addresses, withhold_shared_map};
+use tidings_tokio::internal::{called_by, check_addresses, check_quietly, withhold_shared_map};
 use tidings_tokio::{Builder, Cluster, Lifetime, StartError};
 
 use super::config::{ConfigError, Loaded, Settings};
@@ -24,20 +22,19 @@ pub(super) enum Stored {
     Lapsed,
 }
 
-/// Refuses a node that would gossip unencrypted without being told to, before the agent opens any socket.
-pub(super) async fn check_plaintext(loaded: &Loaded) -> Result<(), AgentError> {
-    check_addresses(protected(loaded)?).await.map_err(|error| refusal(loaded, error))
+/// Validates the settings before the agent opens any socket or claims a directory. Also refuses a node whose host names
+/// would take it off loopback unencrypted.
+pub(super) async fn check_first(loaded: &Loaded) -> Result<(), AgentError> {
+    check(&without_pipes(loaded))?;
+    if loaded.settings.has_credentials() {
+        return Ok(());
+    }
+    check_addresses(builder(&loaded.settings)).await.map_err(|error| refusal(loaded, error))
 }
 
-/// Opens the data directory, if there is one. Validates the settings first, so that invalid ones neither claim a
-/// directory nor go unnoticed until a check passes.
+/// Opens the data directory, if there is one.
 pub(super) fn prepare(loaded: &Loaded) -> Result<Option<DataDir>, AgentError> {
     let settings = &loaded.settings;
-    if settings.has_data_dir() || !settings.checks.is_empty() {
-        check(loaded)?;
-    } else {
-        check_instances(loaded, &[])?;
-    }
     settings.has_data_dir().then(|| DataDir::open(settings).map_err(AgentError::DataDir)).transpose()
 }
 
@@ -47,7 +44,7 @@ pub(super) async fn start(
     data_dir: Option<&DataDir>,
     check_results: Vec<(String, String)>,
 ) -> Result<(Cluster, Arc<Registrations>), AgentError> {
-    let mut builder = protected(loaded)?;
+    let mut builder = builder(&loaded.settings);
     if let Some(data_dir) = &data_dir {
         builder = builder.remember_members(data_dir.members_file());
         let is_lost = data_dir.map_store().is_some_and(|store| store.starts_without_keys());
@@ -60,7 +57,7 @@ pub(super) async fn start(
     let (registry, key_values) =
         first_keys(loaded, &check_results, &data_dir.map(DataDir::restore).unwrap_or_default());
     let cluster = builder.key_values(key_values).start().await.map_err(|error| match error {
-        // The key-values of the settings have passed in `prepare`.
+        // The key-values of the settings have passed in `check_first`.
         StartError::KeyValue { source, .. } if data_dir.is_some() => {
             ConfigError::Part { subject: "the keys in data_dir exceed the current limits".to_owned(), source }.into()
         }
@@ -83,7 +80,7 @@ fn first_keys(
         Input::Write(source, (key, Some((value, Lifetime::Forever))))
     }
 
-    let Settings { key_values, checks, .. } = &loaded.settings;
+    let (key_values, checks) = (&loaded.settings.node.key_values, &loaded.settings.checks);
     let checked = Vec::from_iter(checks.iter().map(|check| check.key.clone()));
     let mut inputs = vec![Input::Checks(&checked)];
     inputs.extend(key_values.iter().map(|(key, value)| set(Source::Settings, key, value)));
@@ -105,17 +102,19 @@ fn first_keys(
     }
     let is_written = |(key, value): &(String, String)| written.contains(&(key, value));
     Registry::start(&inputs, |all| {
-        all.iter().all(is_written) || protected(loaded).is_ok_and(|it| it.key_values(all.to_vec()).check().is_ok())
+        all.iter().all(is_written)
+            || check_quietly(builder(&without_pipes(loaded).settings).key_values(all.to_vec())).is_ok()
     })
 }
 
-/// Runs the startup validation without opening a socket or the data directory.
-pub(super) fn check(loaded: &Loaded) -> Result<(), AgentError> {
+/// The check that the start, a reload and `--print-config` share. It opens neither a socket nor the data directory.
+/// Returns the warnings that a start would log itself, or turn into errors on this host.
+pub(super) fn check(loaded: &Loaded) -> Result<Vec<String>, AgentError> {
     check_instances(loaded, &[])?;
-    let Settings { key_values, checks, .. } = &loaded.settings;
+    let Settings { node, checks, .. } = &loaded.settings;
     let checked = checks.iter().map(|check| (check.key.clone(), check.value.clone()));
-    let builder = protected(loaded)?.key_values(key_values.iter().cloned().chain(checked));
-    builder.check().map_err(|error| refusal(loaded, error))
+    let warnings = check_quietly(builder(&loaded.settings).key_values(node.key_values.iter().cloned().chain(checked)));
+    Ok(warnings.map_err(|error| refusal(loaded, error))?.into_iter().chain(loaded.foreign_addresses()).collect())
 }
 
 /// Validates the instances in the settings, beside those of the keys `others`.
@@ -135,109 +134,35 @@ pub(super) fn check_instances(loaded: &Loaded, others: &[String]) -> Result<(), 
     Ok(())
 }
 
-fn protected(loaded: &Loaded) -> Result<Builder, ConfigError> {
-    with_key(with_tls(builder(&loaded.settings), loaded)?, loaded)
-}
-
+/// Returns a builder with all of the node's settings but its key-values.
 fn builder(settings: &Settings) -> Builder {
-    let protocol = settings.protocol.clone();
-    let mut builder = Cluster::builder(&settings.name)
-        // This comes first, because it replaces what earlier calls have set.
-        .config(move |config| {
-            let seeds = std::mem::take(&mut config.seeds);
-            *config = protocol;
-            config.seeds = seeds;
-        })
-        .listen(&settings.listen)
-        .seeds(&settings.seeds)
-        .dial_from_listen(settings.dials_from_listen)
-        .transport(settings.transport)
-        .max_datagram_bytes(settings.max_datagram_bytes)
-        .detect_refusals(settings.detects_refusals)
-        .reuse_connections(settings.reuses_connections)
-        .resolve_interval(settings.resolve_interval)
-        .leave_timeout(settings.leave_timeout)
-        .shutdown_timeout(settings.shutdown_timeout)
-        .event_buffer(settings.event_buffer)
-        .replication_interval(settings.replication_interval)
-        .transfer_rate(settings.transfer_rate as u64)
-        .fetch_ended_within(settings.fetch_ended_within)
-        .shared_map(settings.has_shared_keys);
-    builder = plaintext::configure(builder, settings);
-    if let Some(advertise) = &settings.advertise {
-        builder = builder.advertise(advertise.to_string());
-    }
-    if let Some(generation) = settings.generation {
-        builder = builder.generation(generation);
-    }
-    match &settings.tls.name {
-        Some(name) => builder.tls_name(name),
-        None => builder,
-    }
+    let node = settings.node.to_settings(|name| match name {
+        "cluster_id" => settings.has_cluster_id,
+        name => name != "key_values",
+    });
+    called_by(Cluster::builder(&settings.node.name), &plaintext::AGENT).settings(node)
 }
 
-#[cfg(feature = "tls")]
-fn with_tls(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
-    let tls = &loaded.settings.tls;
-    let files = [("tls.certificates", &tls.certificates), ("tls.key", &tls.key), ("tls.authorities", &tls.authorities)];
-    let [Some(certificates), Some(key), Some(authorities)] = files.map(|(_, file)| file.clone()) else {
-        // TLS is off if no file is set. An incomplete set is an error.
-        let missing =
-            files.iter().find(|(_, file)| file.is_none()).filter(|_| files.iter().any(|(_, file)| file.is_some()));
-        return match missing {
-            Some((name, _)) => Err(ConfigError::Missing {
-                name,
-                advice: "TLS requires a PEM file for each of tls.certificates, tls.key and tls.authorities".to_string(),
-            }),
-            None => Ok(builder),
-        };
-    };
-    let mut files = tidings_tokio::Tls::from_pem_files(certificates, key, authorities).watch(tls.is_watched);
-    if let Some(name) = &tls.default_server_name {
-        files = files.default_server_name(name);
-    }
-    if tls.server_auth_only {
-        files = files.server_auth_only();
-    }
-    Ok(builder.tls(files).allow_world_readable_key(loaded.settings.allows_world_readable_key))
-}
-
-#[cfg(not(feature = "tls"))]
-fn with_tls(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
-    let tls = &loaded.settings.tls;
-    let files = [("tls.certificates", &tls.certificates), ("tls.key", &tls.key), ("tls.authorities", &tls.authorities)];
-    match files.iter().find_map(|(name, file)| Some((*name, file.as_ref()?))) {
-        Some((name, file)) => {
-            let advice = "this program was built without TLS; build it with the feature tls";
-            Err(loaded.wrong(name, shown_path(file), advice.to_string()))
+/// Leaves out a key or certificates that come through a pipe. That can be read only once, which the start has to do.
+fn without_pipes(loaded: &Loaded) -> Loaded {
+    let mut rest = loaded.clone();
+    for (name, path) in loaded.named_files() {
+        let is_pipe = path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir());
+        if is_pipe && (name == "key_file" || name.starts_with("tls.")) {
+            rest.settings.excuse_credentials();
+            rest.settings.skip_file(name);
         }
-        None => Ok(builder),
     }
-}
-
-#[cfg(feature = "key")]
-fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
-    Ok(match &loaded.settings.key_file {
-        Some(file) => builder.key_file(file).allow_world_readable_key(loaded.settings.allows_world_readable_key),
-        None => builder,
-    })
-}
-
-#[cfg(not(feature = "key"))]
-fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
-    match &loaded.settings.key_file {
-        Some(file) => {
-            let advice = "this program was built without support for encryption keys; build it with the feature key";
-            Err(loaded.wrong("key_file", shown_path(file), advice.to_string()))
-        }
-        None => Ok(builder),
-    }
+    rest
 }
 
 /// Converts a startup error, naming an invalid setting by the flag, variable or file entry that supplied it.
 fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
     let wrong = |name, value, allowed| loaded.wrong(name, value, format!("allowed: {allowed}")).into();
     match error {
+        StartError::Config(error) if error.value == "not set" => {
+            ConfigError::Missing { name: error.field, advice: format!("name {}", error.allowed) }.into()
+        }
         StartError::Config(error) => wrong(setting(error.field), error.value, error.allowed),
         StartError::Setting { field, value, allowed } => wrong(setting(field), value, allowed.to_string()),
         StartError::Address { field: "seed", source } => {
@@ -268,5 +193,24 @@ fn setting(field: &'static str) -> &'static str {
         "exchange_timeouts.total" => "exchange_timeout",
         "shared_map" => "shared",
         field => field,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn agent_has_the_config_of_a_plain_node_apart_from_its_stated_defaults() {
+        let mut settings = Settings::default();
+        settings.node.name = "one".to_owned();
+        settings.excuse_credentials();
+        let agent = builder(&settings).listen("127.0.0.1:0").start().await.unwrap();
+
+        let plain = Cluster::builder("one").allow_plaintext(true).cluster_id("default-cluster");
+        let mut expected = plain.start().await.unwrap().config();
+        expected.node_id = agent.id();
+        expected.fetch_ended_within = std::time::Duration::from_hours(1);
+        assert_eq!(agent.config(), expected);
     }
 }

@@ -48,7 +48,7 @@ impl Tokens {
     /// overrides the file.
     pub(super) fn load(loaded: &Loaded, in_env: Option<&str>) -> Result<Tokens, ConfigError> {
         let http = &loaded.settings.http;
-        let allows_world_readable = loaded.settings.allows_world_readable_key;
+        let allows_world_readable = loaded.settings.node.options.allows_world_readable_key;
         let from_file = |setting, path| from_file(&loaded.subject(setting), path, allows_world_readable);
 
         let full_file = http.token_file.clone().filter(|_| in_env.is_none() || loaded.is_flag(FULL));

@@ -17,6 +17,7 @@ mod limits;
 mod log;
 mod messages;
 mod metrics;
+mod mistakes;
 #[cfg(all(feature = "dns", feature = "key"))]
 mod one_host;
 mod page;

@@ -10,6 +10,7 @@ mod agent;
 mod commands;
 mod demo;
 mod embedded;
+mod node_settings;
 mod operations;
 mod released;
 #[path = "../support/mod.rs"]

@@ -6,10 +6,10 @@ use tracing::warn;
 
 use crate::runtime::Runtime;
 
-/// Warns if the host name is `auto` or the name of an interface. Returns whether a warning was logged.
-pub(crate) fn warn_of_keyword<R: Runtime>(address: &Address) -> bool {
+/// Returns a warning if the host name is `auto` or the name of an interface.
+pub(crate) fn mistaken_keyword<R: Runtime>(address: &Address) -> Option<String> {
     if address.to_socket_addr().is_some() {
-        return false;
+        return None;
     }
     let host = address.host();
     let meant = if host == "auto" {
@@ -17,10 +17,9 @@ pub(crate) fn warn_of_keyword<R: Runtime>(address: &Address) -> bool {
     } else if R::interfaces().is_ok_and(|all| all.iter().any(|(name, _)| name == host)) {
         format!("for the address of that interface, write interface:{host}")
     } else {
-        return false;
+        return None;
     };
-    warn!("advertise: {address} tells other nodes to resolve the host name {host:?}; {meant}");
-    true
+    Some(format!("advertise: {address} tells other nodes to resolve the host name {host:?}; {meant}"))
 }
 
 /// Warns if this host cannot resolve the host name in `address`.

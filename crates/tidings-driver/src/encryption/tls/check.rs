@@ -16,6 +16,8 @@ pub(super) enum Fault {
     Expired(SystemTime),
     /// None of this node's trusted CAs issued the certificate. Peers may trust other CAs.
     UnknownIssuer,
+    /// A CA has signed with a key or a hash that this node's cryptography lacks. That of peers may have it.
+    UnsupportedSignature,
     Other(Error),
 }
 
@@ -61,6 +63,9 @@ fn fault_from(error: Error, unfit: &'static str) -> Fault {
         }
         // A recreated CA often keeps its name, so the mismatch shows up as a bad signature.
         Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => Fault::UnknownIssuer,
+        Error::UnsupportedSignatureAlgorithmContext(_) | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            Fault::UnsupportedSignature
+        }
         error => Fault::Other(error),
     }
 }

@@ -20,8 +20,10 @@ use super::check::{Fault, fault_of, issuers_of};
 use super::peer_authorities::{ClientCertResolver, PeerAuthorities};
 use super::pem::{certificates_in, private_key_in};
 use super::trust::Trust;
-use crate::error::tls::TlsError;
+use crate::error::tls::{SUPPORTED_KEYS, TlsError};
 use crate::files::{is_public, read_bytes};
+
+const MEND_CHAIN: &str = "append the intermediate certificates to the node's own, or make all nodes trust its CA first";
 
 /// The paths of a node's certificates and key.
 #[derive(Clone, Debug)]
@@ -140,7 +142,8 @@ impl PemFiles {
         key: PrivateKeyDer<'static>,
         provider: &CryptoProvider,
     ) -> Result<(), TlsError> {
-        let key = provider.key_provider.load_private_key(key).map_err(|error| self.unusable(error))?;
+        let key = provider.key_provider.load_private_key(key);
+        let key = key.map_err(|_| TlsError::UnsupportedKey { path: self.key.clone() })?;
         let belongs =
             |it: &CertificateDer<'static>| CertifiedKey::new(vec![it.clone()], key.clone()).keys_match().is_ok();
         match chain.iter().position(belongs) {
@@ -160,9 +163,13 @@ impl PemFiles {
             Some(Fault::Unfit(fault)) => Err(TlsError::UnusableCertificate { path, fault }),
             Some(Fault::Expired(end)) => Err(TlsError::CertificateExpired { path, end }),
             Some(Fault::UnknownIssuer) => {
-                Ok(Some("none of them has issued it, or an intermediate certificate is missing".into()))
+                Ok(Some(format!("none of them has issued it, or an intermediate certificate is missing; {MEND_CHAIN}")))
             }
-            Some(Fault::Other(error)) => Ok(Some(error.to_string())),
+            Some(Fault::UnsupportedSignature) => Ok(Some(format!(
+                "its CA signs with an unsupported key or hash, such as P-521 or SHA-1; use a CA with {SUPPORTED_KEYS}, \
+                 and SHA-256 or SHA-384"
+            ))),
+            Some(Fault::Other(error)) => Ok(Some(format!("{error}; {MEND_CHAIN}"))),
         }
     }
 

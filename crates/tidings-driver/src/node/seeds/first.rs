@@ -33,6 +33,23 @@ impl Shared {
             && (ip.is_loopback() || is_on_interface())
     }
 
+    /// Handles a dial of `to` that found nobody. Returns whether `to` is the name of this node all the same: many hosts
+    /// resolve their own name to a loopback address, where a node that listens on the host's address does not answer.
+    pub(crate) fn missed_itself(&self, to: &Address) -> bool {
+        let own_ip = self.local_addr.ip().to_canonical();
+        let is_here = |address: &SocketAddr| {
+            address.port() == self.local_addr.port() && (address.ip().is_loopback() || address.ip() == own_ip)
+        };
+
+        let addresses = self.names.cached(to);
+        let is_own =
+            !own_ip.is_unspecified() && !own_ip.is_loopback() && !addresses.is_empty() && addresses.iter().all(is_here);
+        if is_own {
+            addresses.into_iter().for_each(|address| self.names.reached_itself(address));
+        }
+        is_own
+    }
+
     /// Returns the seeds of `node` with their states.
     pub(crate) fn seeds_of(&self, node: &Node) -> Vec<Seed> {
         let mut seeds = self.seeds.read(self.clock.system_now(), node.seeds());

@@ -6,7 +6,7 @@ use clap::error::Error;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 
-use super::field::{Field, Given};
+use super::field::Field;
 use super::settings::Settings;
 use super::table::{SETTINGS, Setting};
 
@@ -90,7 +90,7 @@ fn flag(setting: &'static Setting) -> Arg {
         if matches!(setting.field, Field::Checks(_)) {
             return Ok(word.to_string());
         }
-        setting.field.put(&mut Settings::default(), Given::Words(&words)).map(|()| word.to_string())
+        setting.field.put(&mut Settings::default(), setting.field.of_flag(&words)).map(|()| word.to_string())
     };
     let default = setting.value(&mut Settings::default());
     let about = setting.help.trim_end_matches('.');
@@ -98,14 +98,14 @@ fn flag(setting: &'static Setting) -> Arg {
         Some(value) if !setting.field.is_list() => format!("{about} [default: {}]", value.trim_matches('"')),
         _ => about.to_string(),
     };
-    let arg = Arg::new(setting.name).long(setting.flag()).value_name(setting.placeholder()).help(help);
+    let arg = Arg::new(setting.name).long(setting.flag()).value_name(setting.field.placeholder()).help(help);
     let arg = match setting.section() {
         "" => arg,
         section => arg.help_heading(format!("Options of [{section}]")),
     };
     let arg = match setting.field {
-        _ if setting.field.is_list() => arg.action(ArgAction::Append),
-        Field::Switch(_) => arg.num_args(0..=1).require_equals(true).default_missing_value("true"),
+        field if field.is_list() => arg.action(ArgAction::Append),
+        field if field.is_switch() => arg.num_args(0..=1).require_equals(true).default_missing_value("true"),
         _ => arg,
     };
     arg.value_parser(check).hide_short_help(!COMMON.contains(&setting.name))

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use tidings_services::internal::format_duration;
 use tidings_services::internal::keys::FAILING_PREFIX;
+use tidings_tokio::internal::settings::Value as Plain;
 use toml::{Table, Value};
 
-use super::field::{Given, bounded, name, text, time};
+use super::field::{Given, bounded};
 use super::{probe, shown};
 use crate::agent::checks::{Check, IP_PLACEHOLDER};
 use crate::words::plain;
@@ -34,7 +35,7 @@ const DEFAULT_FAILURES: usize = 2;
 pub(super) fn parse(given: Given<'_>) -> Result<Vec<Check>, String> {
     let value = match given {
         Given::Toml(value) => value.clone(),
-        Given::Words(_) => plain(text(given)?).parse().map_err(|_| WANTED)?,
+        _ => plain(given.value()?.text()?).parse().map_err(|_| WANTED)?,
     };
     let mut checks = Vec::new();
     collect("", value.as_table().ok_or(WANTED)?, &mut checks)?;
@@ -72,7 +73,7 @@ fn check(key: &str, table: &Table) -> Result<Check, String> {
     }
 
     let probe = probe::parse(table)?;
-    let (value, is_template) = match (field(table, "value", name)?, field(table, "value_template", template)?) {
+    let (value, is_template) = match (field(table, "value", Plain::name)?, field(table, "value_template", template)?) {
         (Some(value), None) => (value, false),
         (None, Some(template)) => (template, true),
         (None, None) => return Err("value is missing; write what to publish, such as an address".to_owned()),
@@ -91,24 +92,24 @@ fn check(key: &str, table: &Table) -> Result<Check, String> {
 }
 
 /// Parses a field if it is present.
-pub(super) fn field<T>(
-    table: &Table,
-    name: &str,
-    parse: fn(Given<'_>) -> Result<T, String>,
-) -> Result<Option<T>, String> {
+pub(super) fn field<T>(table: &Table, name: &str, parse: fn(&Plain) -> Result<T, String>) -> Result<Option<T>, String> {
     let Some(given) = table.get(name).map(Given::Toml) else { return Ok(None) };
-    parse(given).map(Some).map_err(|advice| format!("{name} is {}: {advice}", shown(given)))
+    given
+        .value()
+        .and_then(|value| parse(&value))
+        .map(Some)
+        .map_err(|advice| format!("{name} is {}: {advice}", shown(given)))
 }
 
-fn template(given: Given<'_>) -> Result<String, String> {
-    match text(given)? {
+fn template(given: &Plain) -> Result<String, String> {
+    match given.text()? {
         text if text.contains(IP_PLACEHOLDER) => Ok(text.to_owned()),
         _ => Err(format!("write {IP_PLACEHOLDER} for this host's address, or use value")),
     }
 }
 
-fn check_time(given: Given<'_>) -> Result<Duration, String> {
-    let time = time(given)?;
+fn check_time(given: &Plain) -> Result<Duration, String> {
+    let time = given.time()?;
     let allowed = Duration::from_millis(10)..=Duration::from_hours(1);
     if allowed.contains(&time) { Ok(time) } else { Err("allowed: 10ms to 1h".to_owned()) }
 }

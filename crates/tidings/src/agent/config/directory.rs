@@ -1,5 +1,6 @@
 //! `--config-dir`: further settings files, typically one for each service.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::mem::take;
@@ -44,12 +45,21 @@ impl Loaded {
     /// Reads a settings file. Its checks and key-values join those of earlier files; its other settings override theirs.
     pub(super) fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let earlier_checks = take(&mut self.settings.checks);
-        let earlier_pairs = take(&mut self.settings.key_values);
+        let earlier_pairs = take(&mut self.settings.node.key_values);
         let text = file::read(path, &mut self.file_bytes)?;
+        let earlier_lists = self.lists();
         self.read_text(path, &text)?;
 
+        for ((name, earlier, origin), (_, now, _)) in earlier_lists.into_iter().zip(self.lists()) {
+            if let Some(origin) = origin.filter(|_| !earlier.is_subset(&now)) {
+                let path = path.display();
+                self.doubts
+                    .push(format!("{path}: {name} replaces that of {origin}; to have both, list all in one file"));
+            }
+        }
+
         let checks = self.settings.checks.iter().map(|check| ("checks", &check.key));
-        for (setting, key) in checks.chain(self.settings.key_values.iter().map(|(key, _)| ("key_values", key))) {
+        for (setting, key) in checks.chain(self.settings.node.key_values.iter().map(|(key, _)| ("key_values", key))) {
             if let Some(other) = self.key_files.insert((setting, key.clone()), path.to_owned()) {
                 return Err(ConfigError::Value {
                     subject: format!("{}: the key {key:?} in {setting}", path.display()),
@@ -59,7 +69,7 @@ impl Loaded {
             }
         }
 
-        self.settings.key_values.splice(..0, earlier_pairs);
+        self.settings.node.key_values.splice(..0, earlier_pairs);
         self.settings.checks.splice(..0, earlier_checks);
         match self.settings.checks.len() {
             ..=MAX_CHECKS => Ok(()),
@@ -68,6 +78,14 @@ impl Loaded {
                 Err(self.wrong("checks", value, format!("allowed: up to {MAX_CHECKS} checks")))
             }
         }
+    }
+
+    /// Returns the lists that files do not merge, each with its name and its source.
+    fn lists(&self) -> [(&'static str, BTreeSet<String>, Option<Origin>); 2] {
+        let node = &self.settings.node;
+        let rules = node.protocol.dial_allowed.iter().map(ToString::to_string).collect();
+        [("seeds", node.seeds.iter().cloned().collect()), ("dial_allowed", rules)]
+            .map(|(name, items)| (name, items, self.origin(name).cloned()))
     }
 
     /// Like [`subject`](Loaded::subject), for one key of `checks` or `key_values`.

@@ -1,12 +1,12 @@
 //! Reads settings from environment variables, and detects misspelled variable names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
+use tidings_tokio::internal::settings::text_of_variable;
+
 use super::error::ConfigError;
-use super::field::Field;
 use super::table::{SETTINGS, Setting};
-use crate::words::plain;
 
 /// The variable that holds the path of the settings file.
 pub(super) const CONFIG: &str = "TIDINGS_CONFIG";
@@ -21,7 +21,7 @@ const SLIP: f64 = 0.85;
 /// Minimum fraction of shared words at which a known name is suggested for an unknown one that is not a typo.
 const KINDRED: f64 = 0.3;
 /// Words that other programs use in variable names, each with the tidings equivalent.
-const WORDS: [(&str, &str); 8] = [
+const WORDS: [(&str, &str); 14] = [
     ("ADDR", "LISTEN"),
     ("ADDRESS", "LISTEN"),
     ("BIND", "LISTEN"),
@@ -30,6 +30,12 @@ const WORDS: [(&str, &str); 8] = [
     ("CERT", "CERTIFICATES"),
     ("CA", "AUTHORITIES"),
     ("LABELS", "VALUES"),
+    ("JOIN", "SEEDS"),
+    ("PEERS", "SEEDS"),
+    ("BOOTSTRAP", "SEEDS"),
+    ("ENCRYPT", "KEY_FILE"),
+    ("ENCRYPTION", "KEY_FILE"),
+    ("SECRET", "KEY_FILE"),
 ];
 
 /// A snapshot of environment variables.
@@ -42,25 +48,10 @@ impl Environment {
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value))).collect()
     }
 
-    /// Returns a variable's raw value. A blank value counts as unset, because unfilled templates produce those. For a key,
-    /// a certificate or a token it is an error, or such a template would remove the protection.
+    /// Returns a variable's raw value. A blank value counts as unset, but for a key, a certificate or a token it is an error.
     pub(crate) fn get(&self, name: &str) -> Result<Option<&str>, ConfigError> {
         let Some(value) = self.0.get(name) else { return Ok(None) };
-        match value.to_str() {
-            Some(text) if !plain(text).is_empty() => Ok(Some(text)),
-            Some(_) if is_credential(name) => Err(ConfigError::Value {
-                subject: name.to_string(),
-                value: "empty".to_string(),
-                advice: "fill it in, or unset it".to_string(),
-            }),
-            Some(_) => Ok(None),
-            // Do not show the value, which may be a secret.
-            None => Err(ConfigError::Value {
-                subject: name.to_string(),
-                value: "not UTF-8".to_string(),
-                advice: "save what sets it as UTF-8".to_string(),
-            }),
-        }
+        text_of_variable(name, value, is_credential(name)).map_err(ConfigError::Variable)
     }
 
     /// Returns the unknown `TIDINGS_*` variables that resemble a known one, each with the suggested name.
@@ -77,10 +68,9 @@ impl FromIterator<(String, OsString)> for Environment {
     }
 }
 
-/// Returns whether a variable holds the token, or names a file. All settings that name one name a key, a certificate or
-/// a token.
+/// Returns whether a variable holds the token, or names the file of a key, a certificate or a token.
 fn is_credential(variable: &str) -> bool {
-    variable == TOKEN || SETTINGS.iter().any(|it| matches!(it.field, Field::File(_)) && it.env() == variable)
+    variable == TOKEN || SETTINGS.iter().any(|it| it.field.is_file() && it.env() == variable)
 }
 
 /// Returns whether Kubernetes injected this variable for a service whose name begins with "tidings", such as
@@ -118,14 +108,13 @@ fn meant(name: &str) -> Option<String> {
 
 /// Returns the number of words that both names share, divided by the number of words in either.
 fn shared(known: &str, name: &str) -> f64 {
-    let words = |name: &str| -> Vec<String> {
+    let words = |name: &str| -> BTreeSet<String> {
         let words = name.split('_').skip(1).filter(|word| !word.is_empty());
-        words
-            .map(|word| WORDS.iter().find(|(other, _)| *other == word).map_or(word, |(_, ours)| ours).to_string())
-            .collect()
+        let words = words.map(|word| WORDS.iter().find(|(other, _)| *other == word).map_or(word, |(_, ours)| ours));
+        words.flat_map(|word| word.split('_')).map(str::to_string).collect()
     };
     let (known, name) = (words(known), words(name));
-    let both = known.iter().filter(|word| name.contains(word)).count();
+    let both = known.intersection(&name).count();
     both as f64 / (known.len() + name.len() - both).max(1) as f64
 }
 
@@ -154,6 +143,8 @@ mod tests {
             ("TIDINGS_PORT", "TIDINGS_LISTEN"),
             ("TIDINGS_TLS_CERT", "TIDINGS_TLS_CERTIFICATES"),
             ("TIDINGS_GOSIP_INTERVAL", "TIDINGS_GOSSIP_INTERVAL"),
+            ("TIDINGS_RETRY_JOIN", "TIDINGS_SEEDS"),
+            ("TIDINGS_ENCRYPTION_KEY", "TIDINGS_KEY_FILE"),
             ("tidings_name", "TIDINGS_NAME"),
         ] {
             assert_eq!(slips(&[(name, "7000")]), [(name.to_string(), meant.to_string())]);

@@ -4,8 +4,8 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-use tidings_tokio::SetError;
 use tidings_tokio::internal::shown_path;
+use tidings_tokio::{SetError, SettingsError};
 
 use super::paths::unexpanded;
 
@@ -20,6 +20,8 @@ pub(crate) enum ConfigError {
     Unknown { path: PathBuf, name: String, hint: String },
     /// A setting has an invalid value. `subject` is the flag, variable or file entry that supplied the value.
     Value { subject: String, value: String, advice: String },
+    /// A variable cannot be used.
+    Variable(SettingsError),
     /// The node rejected one of the initial key-values.
     Part { subject: String, source: SetError },
     /// A required setting is missing.
@@ -46,6 +48,7 @@ impl fmt::Display for ConfigError {
                 write!(f, "{}: unknown setting {name}; {hint}", path.display())
             }
             ConfigError::Value { subject, value, advice } => write!(f, "{subject} is {value}: {advice}"),
+            ConfigError::Variable(error) => error.fmt(f),
             ConfigError::Part { subject, source } => write!(f, "{subject}: {source}"),
             ConfigError::Missing { name, advice } => write!(f, "{name}: not set; {advice}"),
         }

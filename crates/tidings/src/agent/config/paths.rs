@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use tidings_tokio::internal::shown_path;
+use tidings_tokio::internal::{shown_path, unfilled};
 
 use super::field::Field;
 use super::table::SETTINGS;
-use super::{ConfigError, Loaded, files};
+use super::{ConfigError, Loaded};
 
 impl Loaded {
     /// Returns the files that the settings name, each with its setting.
@@ -14,13 +14,29 @@ impl Loaded {
         let mut settings = self.settings.clone();
         let ca_files =
             self.settings.checks.iter().filter_map(|check| Some(("ca_file", check.https()?.ca_file.clone())));
-        files().filter_map(|(name, place)| Some((name, place(&mut settings).take()?))).chain(ca_files).collect()
+        let files = SETTINGS.iter().filter_map(|it| Some((it.name, it.field.file(&mut settings)?.clone())));
+        files.chain(ca_files).collect()
+    }
+
+    /// Refuses a data directory that cannot be one, because a file is in its place or in that of a parent.
+    pub(super) fn check_data_dir(&self) -> Result<(), ConfigError> {
+        let Some(path) = self.settings.data_dir.as_ref().filter(|_| self.settings.has_data_dir()) else {
+            return Ok(());
+        };
+        match path.ancestors().find(|part| part.exists()).filter(|part| !part.is_dir()) {
+            Some(file) => {
+                let advice =
+                    format!("{} is a file; name a directory, which the agent creates if needed", file.display());
+                Err(self.wrong("data_dir", shown_path(path), advice))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Warns of paths that were written for a shell. They stay literal, since an agent may already keep its data there.
     pub(super) fn doubt_unexpanded_paths(&mut self) {
         let mut paths = self.named_files();
-        for setting in SETTINGS {
+        for setting in SETTINGS.iter() {
             if let Field::Directory(place) = setting.field {
                 paths.extend(place(&mut self.settings).clone().map(|path| (setting.name, path)));
             }
@@ -37,8 +53,7 @@ impl Loaded {
 /// Returns advice if `path` has a `~` or a variable that a shell would have replaced.
 pub(super) fn unexpanded(path: &Path) -> Option<&'static str> {
     let text = path.to_string_lossy();
-    let is_variable = |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphabetic() || "_{(".contains(c));
-    let is_for_a_shell = text.starts_with('~') || text.split('$').skip(1).any(is_variable);
+    let is_for_a_shell = text.starts_with('~') || unfilled(&text).is_some();
     is_for_a_shell.then_some("~ and $NAME are not expanded, so write the full path")
 }
 

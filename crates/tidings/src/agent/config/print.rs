@@ -11,7 +11,7 @@ pub(crate) fn print(loaded: &Loaded, token_in_env: bool) -> String {
     let mut settings = loaded.settings.clone();
     let mut text = String::from("# Settings of a tidings agent. Use them with `tidings agent --config FILE`.\n");
     let mut section = "";
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter() {
         if setting.section() != section {
             section = setting.section();
             let _ = write!(text, "\n[{section}]\n");

@@ -2,13 +2,14 @@
 
 use axum::http::{HeaderName, HeaderValue, Uri};
 use tidings_tokio::Address;
+use tidings_tokio::internal::settings::unquoted;
 use tidings_tokio::internal::{holds_secret, shown_path};
 use toml::{Table, Value};
 
 use super::checks::field;
-use super::field::{Given, name, path, text};
+use super::field::Given;
 use crate::agent::checks::{Https, IP_PLACEHOLDER, Probe, Request};
-use crate::words::{plain, unquoted};
+use crate::words::plain;
 
 /// Takes the place of the placeholder while an address is parsed.
 const STAND_IN: &str = "0.0.0.0";
@@ -17,18 +18,18 @@ const HIDDEN: &str = "(not shown)";
 const MAX_HEADER_BYTES: usize = 1 << 16;
 
 pub(super) fn parse(table: &Table) -> Result<Probe, String> {
-    let url = field(table, "http", |given| Url::parse(plain(text(given)?)))?;
-    let tcp = field(table, "tcp", |given| service_address(plain(text(given)?)))?;
+    let url = field(table, "http", |given| Url::parse(plain(given.text()?)))?;
+    let tcp = field(table, "tcp", |given| service_address(plain(given.text()?)))?;
     let refuse = |fields: &[&str], needed: &str| match fields.iter().find(|field| table.contains_key(**field)) {
         Some(field) => Err(format!("{field} has no effect; remove it, or write http = \"{needed}\"")),
         None => Ok(()),
     };
 
     let https = if url.as_ref().is_some_and(|url| url.is_https) {
-        let ca_file = field(table, "ca_file", |given| path(given, "file"))?;
+        let ca_file = field(table, "ca_file", |given| given.path("file"))?;
         Some(Https {
             ca_file: ca_file.ok_or("ca_file is missing; write the path of a PEM file with the CA of the service")?,
-            server_name: field(table, "server_name", name)?,
+            server_name: field(table, "server_name", |given| given.name())?,
         })
     } else {
         refuse(&["ca_file", "server_name"], "https://HOST/PATH")?;
@@ -82,7 +83,7 @@ fn service_address(text: &str) -> Result<Address, String> {
         Some((IP_PLACEHOLDER, port)) => {
             Address::new(IP_PLACEHOLDER, port.parse().map_err(|_| "write a port from 1 to 65535")?)
         }
-        _ => text.parse::<Address>().map_err(|error| unquoted(&error))?,
+        _ => text.parse::<Address>().map_err(|error| unquoted(text, &error))?,
     };
     if address.port() == 0 { Err("write the port of the service, which cannot be 0".into()) } else { Ok(address) }
 }
@@ -95,7 +96,8 @@ fn headers(value: &Value) -> Result<Vec<(String, String)>, String> {
             let start = key.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').next().unwrap_or_default();
             return Err(format!("headers has a name that begins with {start:?}: write it without blanks and colons"));
         }
-        let value = name(Given::Toml(value)).ok().filter(|value| HeaderValue::try_from(value).is_ok());
+        let value = Given::Toml(value).value().and_then(|value| value.name());
+        let value = value.ok().filter(|value| HeaderValue::try_from(value).is_ok());
         Ok((key.clone(), value.ok_or_else(|| format!("the header {key} is not valid: write one line in quotes"))?))
     };
     let headers: Vec<_> = table.iter().map(header).collect::<Result<_, _>>()?;

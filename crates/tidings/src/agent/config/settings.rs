@@ -5,53 +5,27 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings_tokio::internal::Advertise;
-use tidings_tokio::{Address, Config, NodeId, Transport};
+use tidings_tokio::Address;
+use tidings_tokio::internal::settings::Values;
 
 use super::dns::DnsSettings;
-use super::preset::Preset;
 use crate::agent::checks::Check;
 use crate::agent::server::Patience;
 
 /// All settings of an agent.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    pub(crate) name: String,
-    pub(crate) listen: Address,
+    /// The settings that the library has too.
     // The driver hides this type, so rustdoc cannot link to it.
     #[doc(hidden)]
-    pub(crate) advertise: Option<Advertise>,
-    pub(crate) generation: Option<u64>,
-    pub(crate) seeds: Vec<String>,
-    pub(crate) dials_from_listen: bool,
-    pub(crate) preset: Preset,
-    pub(crate) transport: Transport,
-    pub(crate) max_datagram_bytes: usize,
-    pub(crate) detects_refusals: bool,
-    /// The cluster key file, or `None` if the cluster has no key.
-    pub(crate) key_file: Option<PathBuf>,
-    pub(crate) allows_world_readable_key: bool,
-    pub(crate) allows_plaintext: bool,
-    /// Whether `protocol.cluster_id` was given, even if as the default.
+    pub(crate) node: Values,
+    /// Whether `cluster_id` was given, even if as the default.
     pub(crate) has_cluster_id: bool,
-    pub(crate) key_values: Vec<(String, String)>,
     pub(crate) checks: Vec<Check>,
     pub(crate) service_hold: Duration,
     pub(crate) remembers_services: bool,
     /// `None` stands for the default directory. See [`has_data_dir`](Settings::has_data_dir).
     pub(crate) data_dir: Option<PathBuf>,
-    pub(crate) has_shared_keys: bool,
-    /// The protocol configuration. Its `node_id` and `seeds` are ignored.
-    pub(crate) protocol: Config,
-    pub(crate) resolve_interval: Duration,
-    pub(crate) leave_timeout: Duration,
-    pub(crate) shutdown_timeout: Duration,
-    pub(crate) event_buffer: usize,
-    pub(crate) replication_interval: Duration,
-    pub(crate) transfer_rate: usize,
-    pub(crate) fetch_ended_within: Duration,
-    pub(crate) reuses_connections: bool,
-    pub(crate) tls: TlsSettings,
     pub(crate) http: HttpSettings,
     pub(crate) dns: DnsSettings,
     pub(crate) log: LogSettings,
@@ -62,25 +36,24 @@ impl Settings {
     pub(crate) fn has_data_dir(&self) -> bool {
         self.data_dir.as_ref().map_or(cfg!(feature = "data-dir"), |path| !path.as_os_str().eq_ignore_ascii_case("none"))
     }
-}
 
-/// Settings for TLS between nodes.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct TlsSettings {
-    pub(crate) certificates: Option<PathBuf>,
-    pub(crate) key: Option<PathBuf>,
-    pub(crate) authorities: Option<PathBuf>,
-    pub(crate) name: Option<String>,
-    pub(crate) default_server_name: Option<String>,
-    pub(crate) server_auth_only: bool,
-    pub(crate) is_watched: bool,
-}
+    pub(crate) fn has_credentials(&self) -> bool {
+        self.node.key_file.is_some() || self.node.tls.certificates.is_some()
+    }
 
-impl TlsSettings {
-    /// Disables TLS by clearing its three file paths, but only if all three are set.
-    pub(crate) fn without_files(&mut self) {
-        if let TlsSettings { certificates: Some(_), key: Some(_), authorities: Some(_), .. } = self {
-            (self.certificates, self.key, self.authorities) = (None, None, None);
+    /// Lets the other settings be checked without a key or certificates.
+    pub(crate) fn excuse_credentials(&mut self) {
+        (self.node.options.allows_plaintext, self.has_cluster_id) = (true, true);
+    }
+
+    /// Leaves out the file of the node's setting `name`. An incomplete set of TLS files stays, because that is an error
+    /// on every machine.
+    pub(crate) fn skip_file(&mut self, name: &str) {
+        let tls = &mut self.node.tls;
+        if name == "key_file" {
+            self.node.key_file = None;
+        } else if tls.certificates.is_some() && tls.key.is_some() && tls.authorities.is_some() {
+            (tls.certificates, tls.key, tls.authorities) = (None, None, None);
         }
     }
 }
@@ -131,39 +104,20 @@ impl fmt::Display for LogFormat {
 
 impl Default for Settings {
     fn default() -> Settings {
-        let listen = Address::new("127.0.0.1", 7000);
+        // These are the only defaults of a node in which the agent differs from the library.
+        let mut node = Values::default();
+        node.listen = Address::new(node.listen.host(), 7000);
+        node.tls.is_watched = true;
+        node.protocol.fetch_ended_within = Duration::from_hours(1);
+
         let second = Duration::from_secs(1);
         Settings {
-            name: String::new(),
-            advertise: None,
-            generation: None,
-            seeds: Vec::new(),
-            dials_from_listen: true,
-            preset: Preset::Lan,
-            transport: Transport::Auto,
-            max_datagram_bytes: 1_200,
-            detects_refusals: true,
-            key_file: None,
-            allows_world_readable_key: false,
-            allows_plaintext: false,
+            node,
             has_cluster_id: false,
-            key_values: Vec::new(),
             checks: Vec::new(),
             service_hold: 3_600 * second,
             remembers_services: true,
             data_dir: None,
-            has_shared_keys: false,
-            protocol: Config::new(NodeId::new("", 0, listen.clone())),
-            listen,
-            resolve_interval: 30 * second,
-            leave_timeout: 5 * second,
-            shutdown_timeout: 5 * second,
-            event_buffer: 10_000,
-            replication_interval: second / 5,
-            transfer_rate: 64 << 20,
-            fetch_ended_within: 3_600 * second,
-            reuses_connections: true,
-            tls: TlsSettings { is_watched: true, ..TlsSettings::default() },
             http: HttpSettings {
                 listen: None,
                 token_file: None,

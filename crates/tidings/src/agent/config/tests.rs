@@ -84,14 +84,14 @@ fn printed_config_loads_back_unchanged() {
     let file = TemporaryFile::new("printed", &print(&first, false));
     let second = load(&["--config", file.path()], &[]).unwrap();
     assert_eq!(format!("{:?}", first.settings), format!("{:?}", second.settings));
-    assert!(first.settings.tls.server_auth_only && first.settings.key_values.len() == 2);
+    assert!(first.settings.node.tls.server_auth_only && first.settings.node.key_values.len() == 2);
 }
 
 #[test]
 fn preset_equals_that_of_the_library() {
-    let default = Settings::default().protocol;
-    assert_eq!(load(&["--preset", "wan"], &[]).unwrap().settings.protocol, default.clone().wan());
-    assert_eq!(load(&[], &[("TIDINGS_PRESET", "Local")]).unwrap().settings.protocol, default.local());
+    let default = Settings::default().node.protocol;
+    assert_eq!(load(&["--preset", "wan"], &[]).unwrap().settings.node.protocol, default.clone().wan());
+    assert_eq!(load(&[], &[("TIDINGS_PRESET", "Local")]).unwrap().settings.node.protocol, default.local());
     assert!(load(&["--preset", "slow"], &[]).unwrap_err().contains("local, lan or wan"));
 }
 
@@ -99,8 +99,8 @@ fn preset_equals_that_of_the_library() {
 fn setting_overrides_preset_and_a_copied_default_warns() {
     let file = TemporaryFile::new("preset", "[detection]\nsuspicion_time = '20s'\nprobe_timeout = '500ms'");
     let loaded = load(&["--config", file.path(), "--preset", "wan"], &[]).unwrap();
-    assert_eq!(loaded.settings.protocol.detection.suspicion_time, Duration::from_secs(20));
-    assert_eq!(loaded.settings.protocol.exchange_timeouts.connect, Duration::from_secs(8));
+    assert_eq!(loaded.settings.node.protocol.detection.suspicion_time, Duration::from_secs(20));
+    assert_eq!(loaded.settings.node.protocol.exchange_timeouts.connect, Duration::from_secs(8));
     let [doubt] = &loaded.doubts[..] else { panic!("{:?}", loaded.doubts) };
     assert!(doubt.contains("detection.probe_timeout overrides the preset wan"), "{doubt}");
 }
@@ -116,11 +116,11 @@ fn flags_override_environment_which_overrides_the_file() {
         ("TIDINGS_LISTEN", ""),
     ];
     let loaded = load(&["--seed", "flag:1", "--seed", "flag:2"], &env).unwrap();
-    assert_eq!(loaded.settings.seeds, ["flag:1", "flag:2"]);
-    assert_eq!((&*loaded.settings.name, &*loaded.settings.protocol.cluster_id), ("env", "file"));
+    assert_eq!(loaded.settings.node.seeds, ["flag:1", "flag:2"]);
+    assert_eq!((&*loaded.settings.node.name, &*loaded.settings.node.protocol.cluster_id), ("env", "file"));
     assert_eq!(loaded.settings.http.max_streams, 7);
-    assert_eq!(loaded.settings.listen, Address::new("127.0.0.1", 7000), "an empty variable counts as unset");
-    assert_eq!(load(&[], &env).unwrap().settings.seeds, ["env:1", "env:2"]);
+    assert_eq!(loaded.settings.node.listen, Address::new("127.0.0.1", 7000), "an empty variable counts as unset");
+    assert_eq!(load(&[], &env).unwrap().settings.node.seeds, ["env:1", "env:2"]);
 
     let printed = print(&loaded, true);
     for origin in [
@@ -163,7 +163,7 @@ fn every_setting_has_a_flag_and_a_variable_of_its_own() {
     names.dedup();
     assert_eq!(names.len(), count);
     assert!(!names.iter().any(|name| [environment::TOKEN, environment::CONFIG].contains(&name.as_str())));
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter() {
         // The flag and the variable both accept the default value, or else the example.
         let value = setting.value(&mut Settings::default()).unwrap_or(setting.example.to_string());
         if setting.field.is_list() {
@@ -270,12 +270,12 @@ fn non_loopback_api_requires_a_token() {
 #[test]
 fn repeated_flags_build_an_ordered_list() {
     let loaded = load(&["--seed", "a:1", "--set", "k=v=w", "--seed", "[::1]:2", "--set", "empty="], &[]).unwrap();
-    assert_eq!(loaded.settings.seeds, ["a:1", "[::1]:2"]);
+    assert_eq!(loaded.settings.node.seeds, ["a:1", "[::1]:2"]);
     let pairs = [("k", "v=w"), ("empty", "")].map(|(key, value)| (key.to_string(), value.to_string()));
-    assert_eq!(loaded.settings.key_values, pairs);
-    assert_eq!(loaded.settings.protocol.gossip_interval, Duration::from_secs(1));
+    assert_eq!(loaded.settings.node.key_values, pairs);
+    assert_eq!(loaded.settings.node.protocol.gossip_interval, Duration::from_secs(1));
     let loaded = load(&["--dial-allowed", "10.0.0.0/8", "--dial-allowed", "10.1.0.0/16:7000"], &[]).unwrap();
-    assert_eq!(loaded.settings.protocol.dial_allowed.len(), 2);
+    assert_eq!(loaded.settings.node.protocol.dial_allowed.len(), 2);
 }
 
 /// Covers the quotes, blanks and line endings that shells, argument lists, env files and editors add to a value.
@@ -363,7 +363,7 @@ fn key_values_are_published_as_they_are_written() {
                 size = 1_000\n'a.b' = { c = -2.50 }\n[key_values.zone]\nname = 'b'";
     let file = TemporaryFile::new("key-values", text);
     let loaded = load(&["--config", file.path()], &[]).unwrap();
-    let pairs: Vec<_> = loaded.settings.key_values.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let pairs: Vec<_> = loaded.settings.node.key_values.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let expected =
         "a.b.c=-2.50 port=8080 ready=true service.orders=x:1 since=2026-01-31 size=1000 version=1.10 zone.name=b";
     assert_eq!((pairs.join(" "), loaded.doubts), (expected.to_string(), Vec::new()));
@@ -373,8 +373,8 @@ fn key_values_are_published_as_they_are_written() {
 fn config_accepts_numeric_names_and_comma_separated_lists() {
     let file = TemporaryFile::new("unquoted", "name = 7\ncluster_id = 2026\nseeds = 'a, dnssrv+b'");
     let settings = load(&["--config", file.path()], &[]).unwrap().settings;
-    assert_eq!((&*settings.name, &*settings.protocol.cluster_id), ("7", "2026"));
-    assert_eq!(settings.seeds, ["a", "dnssrv+b"]);
+    assert_eq!((&*settings.node.name, &*settings.node.protocol.cluster_id), ("7", "2026"));
+    assert_eq!(settings.node.seeds, ["a", "dnssrv+b"]);
 }
 
 #[test]
@@ -445,7 +445,11 @@ fn printed_config_is_always_valid_toml() {
     let name = if cfg!(windows) { "del\x7fete" } else { "line\nbreak" };
     let strange = TemporaryFile::new(name, "gossip_count = 4");
     let first = load(&[&words[..], &["--config", strange.path()]].concat(), &[]).unwrap();
-    assert_eq!(first.settings.key_values, [("k".into(), "3".into()), ("l".into(), "2".into())], "the last one counts");
+    assert_eq!(
+        first.settings.node.key_values,
+        [("k".into(), "3".into()), ("l".into(), "2".into())],
+        "the last one counts"
+    );
     let file = TemporaryFile::new("reprinted", &print(&first, false));
     let second = load(&["--config", file.path()], &[]).unwrap();
     assert_eq!(format!("{:?}", first.settings), format!("{:?}", second.settings));

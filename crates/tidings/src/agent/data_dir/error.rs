@@ -13,6 +13,8 @@ use super::store::{KEYS, Owner};
 pub(crate) enum DataError {
     InUse,
     OtherNode(Owner),
+    /// A file belongs to another user. The text has the way out.
+    OtherUser(String),
     LaterFormat(i32),
     Damaged(String),
     /// The system refused an operation, for example because the disk is full.
@@ -79,6 +81,7 @@ impl fmt::Display for DataError {
                  cloned or renamed, move {KEYS} away to start without them, or use another directory. Take that name \
                  and cluster_id only if no other host runs under them"
             ),
+            DataError::OtherUser(cause) => f.write_str(cause),
             DataError::LaterFormat(format) => write!(
                 f,
                 "it has format {format}, and this version reads up to format {FORMAT}; use the later version of \

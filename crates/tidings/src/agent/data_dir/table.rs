@@ -64,7 +64,7 @@ impl Table {
     /// Adopts the settings. They override the writes to keys that were edited, or that now belong to a check. But a
     /// drain stays unless the settings now have another mode.
     pub(super) fn configure(&mut self, settings: &Settings, now: Now) {
-        self.configured = settings.key_values.iter().cloned().collect();
+        self.configured = settings.node.key_values.iter().cloned().collect();
         for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.is_overridden) {
             let is_checked = settings.checks.iter().any(|check| check.writes(key));
             let setting = self.configured.get(key);

@@ -62,11 +62,15 @@ struct Finder {
 
 impl HostIp {
     pub(super) fn new(settings: &Settings, cluster: Arc<OnceLock<Cluster>>, resolver: Arc<Resolver>) -> HostIp {
-        let port = settings.listen.port();
+        let port = settings.node.listen.port();
         let finder = Finder {
-            advertise: settings.advertise.clone().unwrap_or_else(|| Advertise::Address(settings.listen.clone())),
-            listen: settings.listen.to_socket_addr().unwrap_or((Ipv4Addr::LOCALHOST, port).into()),
-            seeds: settings.seeds.iter().filter_map(|seed| Address::parse_seed(seed, Some(port)).ok()).collect(),
+            advertise: settings
+                .node
+                .advertise
+                .clone()
+                .unwrap_or_else(|| Advertise::Address(settings.node.listen.clone())),
+            listen: settings.node.listen.to_socket_addr().unwrap_or((Ipv4Addr::LOCALHOST, port).into()),
+            seeds: settings.node.seeds.iter().filter_map(|seed| Address::parse_seed(seed, Some(port)).ok()).collect(),
             cluster,
             resolver,
         };

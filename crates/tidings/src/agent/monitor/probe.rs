@@ -5,6 +5,7 @@ use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use tidings_services::internal::format_duration;
+use tidings_services::internal::keys::TIMED_OUT;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -78,7 +79,7 @@ impl<'a> Prober<'a> {
             biased;
             answer = self.ask(&check, &resolved) => answer?,
             () = sleep_while_running(check.timeout) => {
-                return Err(Fault::Service(format!("no answer within {}", format_duration(check.timeout))));
+                return Err(Fault::Service(format!("{TIMED_OUT}{}", format_duration(check.timeout))));
             }
         }
         Ok(check.value)

@@ -1,6 +1,6 @@
 //! Logs the status of a check. A failure is no warning while its instance is drained or starting, as in any deploy.
 
-use tidings_services::internal::keys::{Role, STARTING_TIME, classify};
+use tidings_services::internal::keys::{RAISE_TIMEOUT, Role, STARTING_TIME, TIMED_OUT, classify};
 use tidings_services::internal::registry::Registrations;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -45,6 +45,9 @@ impl StatusLog {
             }
             (Status::Failing(reason), Some(excuse)) => {
                 info!(key, reason, "the check fails while its instance is {excuse}")
+            }
+            (Status::Failing(reason), None) if reason.starts_with(TIMED_OUT) => {
+                warn!(key, reason, "the check fails, and its key is not published; {RAISE_TIMEOUT}");
             }
             (Status::Failing(reason), None) => warn!(key, reason, "the check fails, and its key is not published"),
         }

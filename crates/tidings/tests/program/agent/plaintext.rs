@@ -73,10 +73,10 @@ fn each_way_out_works_as_printed() {
 
 #[test]
 fn refusal_comes_before_any_port_is_bound() {
-    // An agent that tried to bind would fail at this port, with another exit code.
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let taken = taken.local_addr().unwrap().to_string();
-    let ports = ["--listen", &taken, "--http", &taken];
+    // An agent that tried to bind would fail at these ports, with another exit code.
+    let taken = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [gossip, http] = taken.each_ref().map(|taken| taken.local_addr().unwrap().to_string());
+    let ports = ["--listen", &gossip, "--http", &http];
     run(&ports, &[]).failed(2, &["even on loopback", "--key-file", "--tls-certificates", "--allow-plaintext"]);
     run(&[&ports[..], &["--cluster-id", "shop"]].concat(), &[]).failed(2, &["even on loopback"]);
     run(&[&ports[..], &["--advertise", "192.0.2.1:7000", "--allow-plaintext"]].concat(), &[])

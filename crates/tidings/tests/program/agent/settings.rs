@@ -118,8 +118,10 @@ fn settings_are_checked_without_a_start() {
         assert!(told.iter().all(|word| err.contains(word)), "{words:?}: {err}");
         assert!(out.contains("name = \"a\"  # from --name\n"), "invalid settings should still be printed: {out}");
     }
-    let (code, _, err) = run(&[&good[..], &["--http", &taken, "--print-config"]].concat());
-    assert_eq!((code, err.as_str()), (Some(0), ""));
+    for flag in ["--listen", "--http"] {
+        let (code, _, err) = run(&["agent", "--name", "a", flag, &taken, "--print-config"]);
+        assert_eq!((code, err.as_str()), (Some(0), ""));
+    }
     // A missing file only causes a warning, because the settings may be for another machine.
     let elsewhere = ["--http", "0.0.0.0:8000", "--http-token-file", "/none/token", "--print-config"];
     let (code, _, err) = run(&[&good[..], &elsewhere].concat());

@@ -43,8 +43,7 @@ fn write_tokens(folder: &Path) -> Result<(PathBuf, [String; 2])> {
 pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     let (token, flags) = write_tokens(folder)?;
     let token_file = flags.each_ref().map(String::as_str);
-    let data_dir = format!("--data-dir={}", folder.join("one").display());
-    let one = agent(program, "one", &[&token_file[..], &[&data_dir, "--shared"]].concat())?;
+    let one = agent(program, "one", &[&token_file[..], &["--shared"]].concat())?;
     let drained = ["--set=service.orders=10.0.0.5:8080", "--set=agent.drain.orders/*=deploy"];
     let two = agent(program, "two", &[&token_file[..], &drained, &["--seed", one.address()?]].concat())?;
     check_metrics(folder, one.http()?)?;

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use tidings_harness::{Api, Program, Running, http_client};
+use tidings_harness::{Api, Program, Running, STATE_DIRECTORY, http_client};
 
 use crate::linux::network::Host;
 use crate::linux::view::View;
@@ -21,6 +21,7 @@ pub(crate) fn command(program: &Program, host: &Host) -> Command {
     let mut command = host.namespace().command(program.path());
     command.arg("agent").env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
     command.env("TIDINGS_ALLOW_PLAINTEXT", "true").env("TIDINGS_CLUSTER_ID", "default-cluster");
+    command.env(STATE_DIRECTORY, host.state_directory());
     command
 }
 

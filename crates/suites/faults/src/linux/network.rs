@@ -1,10 +1,12 @@
 //! Hosts, each in a namespace of its own, on one switch.
 
 use std::fmt::Write as _;
+use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use tempfile::TempDir;
 use tidings_harness::{NameServer, Zone};
 
 use crate::linux::fault::{self, Drops, Rule};
@@ -50,6 +52,8 @@ pub(crate) struct Host {
     address: IpAddr,
     /// The settings file with the agent's addresses and seeds, if any.
     settings: Option<PathBuf>,
+    /// Holds the default data directory of the host's agent.
+    state: TempDir,
 }
 
 impl Network {
@@ -190,11 +194,20 @@ impl Host {
             Addressing::Ipv6 => format!("addr add {address}/64 dev eth0 nodad\naddr del 127.0.0.1/8 dev lo\n"),
         };
         namespace.ip(&format!("link set lo up\nlink set eth0 up\n{addresses}"))?;
-        Ok(Host { name, namespace, addressing, address, settings: None })
+        Ok(Host { name, namespace, addressing, address, settings: None, state: tempfile::tempdir()? })
     }
 
     pub(crate) fn name(&self) -> &str {
         &self.name
+    }
+
+    pub(crate) fn state_directory(&self) -> &Path {
+        self.state.path()
+    }
+
+    /// Gives the host an empty disk, so that its next agent remembers nothing.
+    pub(crate) fn wipe(&self) -> Result<()> {
+        fs::read_dir(&self.state)?.try_for_each(|entry| Ok(fs::remove_dir_all(entry?.path())?))
     }
 
     /// Returns the host's address on the switch.

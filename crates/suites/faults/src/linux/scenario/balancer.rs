@@ -33,7 +33,7 @@ pub(super) fn play(cluster: &mut Cluster<'_>, mode: &str) -> Result<()> {
 fn starts(cluster: &mut Cluster<'_>, mode: &str) -> Result<()> {
     balance(cluster, mode, &PODS)?;
     let start = Instant::now();
-    PODS.iter().try_for_each(|pod| cluster.start_agent_with(pod, &["--shared"]))?;
+    PODS.iter().try_for_each(|pod| start_pod(cluster, pod, &["--shared"]))?;
     PODS.iter().try_for_each(|pod| await_ready(cluster, pod).map(drop))?;
     cluster.tell(format_args!("three pods that start together are ready ({:.1?})", start.elapsed()));
 
@@ -42,7 +42,7 @@ fn starts(cluster: &mut Cluster<'_>, mode: &str) -> Result<()> {
     for (number, pod) in (1..=100).zip(PODS.into_iter().cycle()) {
         cluster.everyone_is_live()?;
         cluster.leave(pod)?;
-        cluster.start_agent(pod)?;
+        start_pod(cluster, pod, &[])?;
         slowest = slowest.max(await_ready(cluster, pod)?);
 
         let host = cluster.host(pod)?;
@@ -62,10 +62,11 @@ fn starts(cluster: &mut Cluster<'_>, mode: &str) -> Result<()> {
 fn wrong_key(cluster: &mut Cluster<'_>, mode: &str) -> Result<()> {
     let [first, stranger, _] = PODS;
     balance(cluster, mode, &[first])?;
-    cluster.start_agent_with(first, &["--shared"])?;
+    start_pod(cluster, first, &["--shared"])?;
     cluster.tell(format_args!("the first pod is ready ({:.1?})", await_ready(cluster, first)?));
 
     balance(cluster, mode, &[first, stranger])?;
+    cluster.host(stranger)?.wipe()?;
     cluster.start_agent_with_another_key(stranger)?;
     let start = Instant::now();
     while start.elapsed() < REFUSED_FOR {
@@ -77,14 +78,14 @@ fn wrong_key(cluster: &mut Cluster<'_>, mode: &str) -> Result<()> {
     cluster.kill(stranger)
 }
 
-/// Replaces a single replica without a disk. The old pod stops as soon as the new one is ready.
+/// Replaces a single replica. The old pod stops as soon as the new one is ready.
 fn rollouts(cluster: &mut Cluster<'_>, mode: &str) -> Result<()> {
     for number in 0..20 {
         let [old, new] = [number, number + 1].map(|index| PODS[index % PODS.len()]);
         agent::with_api(cluster.host(old)?, |api| api.call("PUT", &format!("/v1/shared/key-{number}"), "x"))?;
 
         balance(cluster, mode, &[new, old])?;
-        cluster.start_agent_with(new, &["--shared"])?;
+        start_pod(cluster, new, &["--shared"])?;
         await_ready(cluster, new)?;
         cluster.leave(old)?;
 
@@ -96,6 +97,12 @@ fn rollouts(cluster: &mut Cluster<'_>, mode: &str) -> Result<()> {
     }
     cluster.tell("20 rollouts of a single replica have kept its shared keys");
     Ok(())
+}
+
+/// Starts a pod with an empty disk, so that it has only the balancer to go by.
+fn start_pod(cluster: &mut Cluster<'_>, pod: &str, flags: &[&str]) -> Result<()> {
+    cluster.host(pod)?.wipe()?;
+    cluster.start_agent_with(pod, flags)
 }
 
 /// Makes the balancer forward each connection to one of `pods`.

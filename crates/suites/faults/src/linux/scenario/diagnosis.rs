@@ -98,6 +98,7 @@ pub(super) fn flap(cluster: &mut Cluster<'_>) -> Result<()> {
 
     // Only the report is left of it.
     cluster.leave(OBSERVER)?;
+    cluster.host(OBSERVER)?.wipe()?;
     cluster.start_agent(OBSERVER)?;
     cluster.everyone_is_live()?;
     warns_of(cluster, &["host-3 was cut off from the cluster for about"])

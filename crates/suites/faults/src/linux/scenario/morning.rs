@@ -26,12 +26,9 @@ pub(super) fn setup() -> Setup {
 }
 
 pub(super) fn morning(cluster: &mut Cluster<'_>) -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    let path = directory.path().to_str().context("the temporary directory's name is not UTF-8")?;
     let restart_observer = |cluster: &mut Cluster<'_>| {
         cluster.leave(OBSERVER)?;
-        cluster
-            .start_agent_with(OBSERVER, &[GRACE_PERIOD, ["--data-dir", path], ["--service-hold", "30s"]].concat())?;
+        cluster.start_agent_with(OBSERVER, &[GRACE_PERIOD, ["--service-hold", "30s"]].concat())?;
         cluster.everyone_is_live()?;
         sleep(CALM)
     };

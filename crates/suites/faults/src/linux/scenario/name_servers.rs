@@ -32,6 +32,8 @@ pub(super) fn silent_and_partial(cluster: &mut Cluster<'_>) -> Result<()> {
         [(&*srv, [DROPS_AAAA, LACKS_THE_ZONE]), (&*srv, [SILENT, DROPS_AAAA]), (&*name, [DROPS_AAAA, SILENT])]
     {
         cluster.leave(JOINER)?;
+        // Its remembered members would hide a failure of the seed.
+        cluster.host(JOINER)?.wipe()?;
         let settings =
             format!("nameserver {first}\nnameserver {second}\noptions timeout:{}\n", QUERY_TIMEOUT.as_secs());
         cluster.host(JOINER)?.namespace().write_file("resolv.conf", &settings)?;

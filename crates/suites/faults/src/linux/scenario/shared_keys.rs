@@ -1,7 +1,6 @@
 //! Scenarios with shared keys.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -21,8 +20,7 @@ const ALL: [&str; 5] = ["host-1", "host-2", "host-3", "host-4", "host-5"];
 const AGREEMENT: Duration = Duration::from_secs(15);
 
 pub(super) fn partition(cluster: &mut Cluster<'_>) -> Result<()> {
-    let disks = tempfile::tempdir()?;
-    restart_all(cluster, disks.path())?;
+    restart_all(cluster)?;
     for key in ["both", "deleted", "revived"] {
         write(cluster, "host-1", &format!("{key}?copies=4"), Some("before"))?;
     }
@@ -48,15 +46,14 @@ pub(super) fn partition(cluster: &mut Cluster<'_>) -> Result<()> {
 }
 
 pub(super) fn kill_all(cluster: &mut Cluster<'_>) -> Result<()> {
-    let disks = tempfile::tempdir()?;
-    restart_all(cluster, disks.path())?;
+    restart_all(cluster)?;
     let mut expected = BTreeMap::new();
     for number in 0..100 {
         let key = format!("key-{number}");
         write(cluster, ALL[number % ALL.len()], &key, Some("x"))?;
         expected.insert(key, "x");
     }
-    restart_all(cluster, disks.path())?;
+    restart_all(cluster)?;
     agree(cluster, &ALL, &json!(expected), AGREEMENT)?;
 
     // Now each side's last writes are on its own disks only, and gossip cannot repeat them.
@@ -75,13 +72,15 @@ pub(super) fn kill_all(cluster: &mut Cluster<'_>) -> Result<()> {
     }
     kill(cluster)?;
     cluster.heal()?;
-    start(cluster, disks.path())?;
+    start(cluster)?;
     agree(cluster, &ALL, &json!(expected), AGREEMENT)
 }
 
 pub(super) fn undialable(cluster: &mut Cluster<'_>) -> Result<()> {
     let restart = |cluster: &mut Cluster<'_>, name, within| {
         cluster.kill(name)?;
+        // The key must come from a peer.
+        cluster.host(name)?.wipe()?;
         cluster.start_agent_with(name, &["--shared"])?;
         cluster.says("that it is ready", name, within, |host| Ok(agent::unready(host)?.is_none()))?;
         cluster.everyone_is_live()
@@ -104,9 +103,9 @@ pub(super) fn undialable(cluster: &mut Cluster<'_>) -> Result<()> {
     })
 }
 
-fn restart_all(cluster: &mut Cluster<'_>, disks: &Path) -> Result<()> {
+fn restart_all(cluster: &mut Cluster<'_>) -> Result<()> {
     kill(cluster)?;
-    start(cluster, disks)
+    start(cluster)
 }
 
 fn kill(cluster: &mut Cluster<'_>) -> Result<()> {
@@ -116,9 +115,9 @@ fn kill(cluster: &mut Cluster<'_>) -> Result<()> {
     Ok(())
 }
 
-fn start(cluster: &mut Cluster<'_>, disks: &Path) -> Result<()> {
+fn start(cluster: &mut Cluster<'_>) -> Result<()> {
     for name in ALL {
-        cluster.start_agent_with(name, &["--shared", "--data-dir", &disks.join(name).display().to_string()])?;
+        cluster.start_agent_with(name, &["--shared"])?;
     }
     for name in ALL {
         cluster.says("that it is ready", name, SOON, |host| Ok(agent::unready(host)?.is_none()))?;

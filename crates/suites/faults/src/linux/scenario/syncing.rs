@@ -47,8 +47,9 @@ pub(super) fn cold_start(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.plug_in("host-1")
 }
 
+/// Their successors are new hosts, which know only the seed name.
 fn kill(cluster: &mut Cluster<'_>, names: &[String]) -> Result<()> {
-    names.iter().try_for_each(|name| cluster.kill(name))
+    names.iter().try_for_each(|name| cluster.kill(name).and_then(|()| cluster.host(name)?.wipe()))
 }
 
 /// Starts the agents `new` together. Each must be synced `within` this time, and then hold the keys of `old`.

@@ -71,6 +71,7 @@ struct Directory {
     has_new_seeds: AtomicBool,
     /// The members of the last run are not expected back. See [`former::give_up_if_abandoned`].
     was_abandoned: bool,
+    keys_left_behind: Option<Warning>,
 }
 
 fn owner(settings: &Settings) -> Owner {
@@ -95,8 +96,11 @@ impl DataDir {
     }
 
     fn open_at(path: &Path, settings: &Settings) -> Result<DataDir, DataError> {
+        let is_default = settings.data_dir.is_none();
+        let under_other_ids = if is_default { location::under_other_ids(path) } else { Vec::new() };
+        let is_new = !path.join(store::KEYS).exists();
         // Opening touches the lock.
-        let idle_for = former::idle_for(path).filter(|_| settings.data_dir.is_none());
+        let idle_for = former::idle_for(path).filter(|_| is_default);
         let (store, rows) = Store::open(path, owner(settings))?;
         let now = Now::read();
         let mut table = Table::new(rows, now);
@@ -121,9 +125,10 @@ impl DataDir {
             map_origin,
             has_new_seeds: false.into(),
             was_abandoned,
+            keys_left_behind: is_new.then(|| former::keys_left_behind(&under_other_ids)).flatten(),
         });
 
-        let open_map = || MapStore::open(Arc::clone(&directory), &settings.node.protocol.cluster_id, &[]);
+        let open_map = || MapStore::open(Arc::clone(&directory), &settings.node.protocol.cluster_id, &under_other_ids);
         Ok(DataDir { map_store: settings.node.has_shared_map.then(open_map), directory })
     }
 
@@ -301,7 +306,8 @@ impl DataDir {
 
 impl Diagnostics for DataDir {
     fn notices(&self) -> Vec<Warning> {
-        self.health().into_iter().filter_map(Health::warning).chain(self.directory.map_origin.warning()).collect()
+        let of_files = self.health().into_iter().filter_map(Health::warning).chain(self.directory.map_origin.warning());
+        of_files.chain(self.directory.keys_left_behind.clone()).collect()
     }
 
     fn metrics(&self, out: &mut MetricsOutput<'_>) -> fmt::Result {

@@ -1,15 +1,17 @@
-//! Decides what a starting agent drops of the cluster that its directory remembers.
+//! What a starting agent makes of the state that another node, or a long-gone cluster, has left behind.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use tidings_services::internal::Warning;
 use tidings_tokio::internal::give_up_local_members;
 use tracing::{info, warn};
 
 use super::database;
 use super::history_file::HISTORY;
-use super::store::{KEYS, MEMBERS, Owner, SERVICES, Store};
+use super::store::{self, KEYS, MEMBERS, Owner, SERVICES, Store};
+use super::table::{Now, Table};
 
 /// By default, a cluster forgets its dead after this time. A running agent writes its services far more often.
 const ABANDONED_AFTER: Duration = Duration::from_hours(1);
@@ -35,6 +37,26 @@ fn owner_of_history(directory: &Path) -> Option<Owner> {
     let path = std::path::absolute(directory).ok()?.join(HISTORY);
     database::set_foreign_journal_aside(&path).ok()?;
     Owner::read(&database::connect_to_read(&path).ok()?).ok()
+}
+
+/// Returns a notice if this name has keys or drains in one of these directories. They are not carried over, since the two
+/// clusters may have nothing in common but the name.
+pub(super) fn keys_left_behind(directories: &[PathBuf]) -> Option<Warning> {
+    const ADVICE: &str = "if only the cluster_id has changed, set them again, or stop this agent and copy that file into \
+                          its data_dir. A restart ends this notice";
+
+    let now = Now::read();
+    let text = directories.iter().find_map(|directory| {
+        let (Owner { cluster_id, .. }, rows) = store::read_as_guest(directory).ok()?;
+        let file = directory.join(KEYS);
+        Table::new(rows, now).has_keys(now).then(|| {
+            format!(
+                "this agent's keys and drains under the cluster_id {cluster_id:?} do not apply; they are in {file:?}"
+            )
+        })
+    })?;
+    warn!("{text}; {ADVICE}");
+    Some(Warning::new("keys-left-behind", text, None, ADVICE))
 }
 
 /// Returns for how long no file in the directory has changed.

@@ -1,12 +1,12 @@
 //! Where the data directory is if no setting names one. Later versions must find the same path.
 
-use std::path::PathBuf;
-use std::{env, io};
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::store::Owner;
+use super::store::{self, Owner};
 use crate::state_dir::state_dir;
 
 /// Capitals are encoded too, since some file systems ignore case.
@@ -28,6 +28,14 @@ pub(super) fn default_for(owner: &Owner) -> io::Result<PathBuf> {
     let provided = env::var_os("STATE_DIRECTORY").and_then(|list| env::split_paths(&list).next());
     let base = provided.filter(|path| !path.as_os_str().is_empty()).map_or_else(state_dir, Ok)?;
     Ok(base.join(component("cluster", &owner.cluster_id)).join(component("name", &owner.name)))
+}
+
+/// Returns the default directories of the same name under other cluster ids. One that is in use is left out: its agent
+/// is a namesake in another cluster, and no earlier run of this one.
+pub(super) fn under_other_ids(default: &Path) -> Vec<PathBuf> {
+    let (Some(base), Some(name)) = (default.ancestors().nth(2), default.file_name()) else { return Vec::new() };
+    let all = fs::read_dir(base).into_iter().flatten().flatten().map(|cluster| cluster.path().join(name));
+    all.filter(|path| path != default && path.is_dir() && !store::is_in_use(path)).collect()
 }
 
 /// The label also keeps `..`, an empty text and the names of Windows' devices from having their special meaning.

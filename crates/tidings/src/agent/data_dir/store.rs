@@ -5,6 +5,7 @@ use std::fs::DirBuilder;
 use std::io;
 use std::io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
@@ -214,6 +215,24 @@ fn lock(directory: &Path) -> Result<Connection, DataError> {
     let lock = connect(&path)?;
     lock.execute_batch("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE")?;
     Ok(lock)
+}
+
+/// Returns whether an agent has locked the directory.
+pub(super) fn is_in_use(directory: &Path) -> bool {
+    let try_lock = || -> Result<(), DataError> {
+        let lock = database::connect_to_read(&std::path::absolute(directory)?.join(LOCK))?;
+        lock.busy_timeout(Duration::ZERO)?;
+        Ok(lock.execute_batch("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE")?)
+    };
+    matches!(try_lock(), Err(DataError::InUse))
+}
+
+/// Returns the owner and the rows of a directory that this agent has not locked.
+pub(super) fn read_as_guest(directory: &Path) -> Result<(Owner, Vec<Row>), DataError> {
+    let path = std::path::absolute(directory)?.join(KEYS);
+    database::set_foreign_journal_aside(&path)?;
+    let keys = database::connect_to_read(&path)?;
+    Ok((verify(&keys)?, rows(&keys)?))
 }
 
 /// Checks the format and the structure, and returns the owner.

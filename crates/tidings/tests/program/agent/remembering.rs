@@ -197,6 +197,33 @@ fn second_agent_of_a_name_is_told_of_its_namesake_and_others_start() {
 }
 
 #[test]
+fn new_cluster_id_names_what_the_former_one_has_stored() {
+    let host = Host::new("one");
+    let former = cluster_id() + "-former";
+    let agent = host.start(&["--cluster-id", &former]).opened();
+    agent.share("flag", "on");
+    agent.run(&["drain"]).done();
+
+    // As long as it runs, it is a namesake in another cluster.
+    let flags = ["--cluster-id", "unrelated", "--shared", "--http-allow-anonymous"];
+    let unrelated = Agent::start_with("one", &flags, &host.env()).opened();
+    assert_eq!((unrelated.shared(), problem(&unrelated, "keys-left-behind")), (json!({}), None));
+    stop(agent);
+
+    let agent = host.start(&[]);
+    agent.call("GET", "/v1/shared/flag", b"").is_problem(503, "not-ready", "tidings status");
+    assert!(problem(&agent, "shared-lost").unwrap()["text"].as_str().unwrap().contains(&former));
+    let text = problem(&agent, "keys-left-behind").unwrap()["text"].as_str().unwrap().to_owned();
+    agent.run(&["shared", "recover", "--restore"]).done();
+    stop(agent);
+
+    fs::copy(text.rsplit('"').nth(1).unwrap(), host.directory().join("keys.sqlite")).unwrap();
+    let agent = host.start(&[]).opened();
+    assert_eq!((agent.shared(), &values(&agent)["mode"]), (json!({"flag": "on"}), &json!("maintenance")));
+    eventually("a good status", || (agent.run(&["status"]).code == Some(0)).then_some(()));
+}
+
+#[test]
 fn directory_of_the_service_manager_comes_before_the_home() {
     let (host, provided) = (Host::new("one"), tempfile::tempdir().unwrap());
     let list = format!("{}:/dev/null", provided.path().display());

@@ -203,7 +203,8 @@ fn drained_member_that_is_fetched_again_is_no_problem_before_its_keys_arrive() {
         has_lacked_keys |= lacks_keys("a");
         let dead = site.problems().present.into_iter().filter(|problem| problem.code == "member-dead");
         let dead = Vec::from_iter(dead.flat_map(|problem| problem.members));
-        assert_eq!(dead, Vec::from_iter(site.observer().member("b").map(|_| "b")));
+        // The stored record knows of the death before the node lists the member.
+        assert!(dead == ["b"] || (dead.is_empty() && site.observer().member("b").is_none()), "{dead:?}");
     }
     assert!(has_lacked_keys && site.observer().member("b").is_some());
 }

@@ -139,6 +139,8 @@ pub static NODE_SETTINGS: &[Row] = &[
     row("limits.max_queued_events", "Number of events waiting for delivery.", Count(|s| &mut s.protocol.limits.max_queued_events)),
     row("limits.max_queued_event_bytes", "Memory held by these events, in bytes.",
         Count(|s| &mut s.protocol.limits.max_queued_event_bytes)),
+    row("limits.max_queued_message_bytes", "Size of the inbox for messages from other members, in bytes. One member can fill half of it.",
+        Count(|s| &mut s.protocol.limits.max_queued_message_bytes)),
 
     row("limits.decode.max_packet_bytes", "Maximum size of a received packet in bytes, at least twice max_payload_size.",
         Count(|s| &mut s.protocol.limits.decode.max_packet_bytes)),

@@ -1,14 +1,13 @@
 //! The node's own task: the gossip loop, the accept loop, and their shutdown.
 
 pub(crate) mod datagrams;
-pub(crate) mod hand_over;
 pub(crate) mod udp_port;
 
 use std::convert::Infallible;
 use std::future::{self, Future};
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_lite::future::{or, yield_now, zip};
 use tidings_core::Output;
@@ -17,8 +16,6 @@ use tracing::{debug, error, info};
 
 use crate::exchange;
 use crate::gossip::datagrams::Carrier;
-use crate::gossip::hand_over::{HAND_OVER_TIMEOUT, hand_over};
-use crate::map::SharedMap;
 use crate::network::erased::AnyListener;
 use crate::node::busy::BusyLog;
 use crate::node::congestion::CongestionLog;
@@ -28,6 +25,8 @@ use crate::runtime::Runtime;
 use crate::runtime::deadline::by;
 use crate::transport::port::Port;
 
+/// The longest that a shutdown waits for a peer to confirm the last writes.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
 const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// The maximum number of loop iterations for which overdue timers are held while the node reads pending input. A
@@ -46,27 +45,33 @@ const MAX_IMMEDIATE_RETRIES: u32 = 32;
 /// Runs the node until it is stopped, and then shuts it down gracefully. If the runtime drops this future before it
 /// starts, the node counts as stopped.
 ///
+/// `hand_over` gets a deadline when the shutdown begins, and returns whether a peer has all writes. Gossip goes on meanwhile.
+///
 /// `upkeep` shares the task, and must not end. It is polled last, so that it cannot delay gossip.
-pub(crate) fn run<R: Runtime>(
+pub(crate) fn run<R: Runtime, F: Future<Output = bool> + Send>(
     shared: Arc<Shared>,
     port: Arc<Port>,
-    map: Option<SharedMap>,
+    hand_over: impl FnOnce(Instant) -> F + Send,
     upkeep: impl Future<Output = ()> + Send,
 ) -> impl Future<Output = ()> + Send {
     let stopped = StoppedOnDrop { shared: Arc::clone(&shared), port: Arc::clone(&port) };
     async move {
         let _stopped = stopped;
-        or(run_to_the_end::<R>(&shared, &port, map.as_ref()), or(flush_recording::<R>(&shared), upkeep)).await;
+        or(run_to_the_end::<R, F>(&shared, &port, hand_over), or(flush_recording::<R>(&shared), upkeep)).await;
     }
 }
 
-async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port, map: Option<&SharedMap>) {
+async fn run_to_the_end<R: Runtime, F: Future<Output = bool>>(
+    shared: &Arc<Shared>,
+    port: &Port,
+    hand_over: impl FnOnce(Instant) -> F,
+) {
     info!(listening = %shared.local_addr, "node started");
     let closing = async {
         shared.lifecycle.closing.wait().await;
         let began = R::now();
         let hand_over_end = began + HAND_OVER_TIMEOUT.min(time_for_exchanges(shared));
-        let handed_over = hand_over::<R>(shared, map, hand_over_end).await;
+        let handed_over = hand_over(hand_over_end).await;
         shared.lifecycle.stopping.raise();
         (began, hand_over_end, handed_over)
     };

@@ -35,6 +35,7 @@ mod gossip;
 mod group;
 #[doc(hidden)]
 pub mod internal;
+mod last_writes;
 mod map;
 mod names;
 pub mod network;

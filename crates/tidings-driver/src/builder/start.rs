@@ -25,6 +25,7 @@ use crate::error::start::StartError;
 use crate::gossip::udp_port::take_udp_port;
 use crate::gossip::{accept, run};
 use crate::group::task::{Groups, refresh_groups};
+use crate::last_writes::hand_over;
 use crate::map::{self, SharedMap};
 use crate::names::Names;
 use crate::names::lookups::check_seeds;
@@ -144,7 +145,9 @@ impl<R: Runtime> Builder<R> {
         // If a later step fails, dropping `run` stops the tasks that the earlier steps have started.
         let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
         let upkeep = refresh_groups::<R>(Arc::clone(&shared), Arc::clone(&groups));
-        let run = run::<R>(Arc::clone(&shared), Arc::clone(&port), map.clone(), upkeep);
+        let (writer, written_map) = (Arc::clone(&shared), map.clone());
+        let last_writes = move |deadline| async move { hand_over::<R>(&writer, written_map.as_ref(), deadline).await };
+        let run = run::<R, _>(Arc::clone(&shared), Arc::clone(&port), last_writes, upkeep);
         let cluster = Cluster::new(Arc::clone(&shared), Arc::clone(&port), Arc::clone(&groups), map);
         self.weak_handle.attach(&cluster);
 

@@ -40,6 +40,7 @@ impl SharedMap {
         }
     }
 
+    /// Returns whether this node has written nothing, or another participant has confirmed its entries.
     pub(crate) fn are_writes_handed_over(&self) -> bool {
         self.stats().writes == 0 || self.participation.handed_over.is_raised()
     }

@@ -1,6 +1,6 @@
 //! Gives a node's last writes to a peer before the node stops, and names those that no peer has.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_lite::future::{or, zip};
 use tidings_core::Node;
@@ -13,14 +13,12 @@ use crate::node::milestones::Milestone;
 use crate::runtime::Runtime;
 use crate::runtime::deadline::by;
 
-/// The longest that a shutdown waits for a peer to confirm the last writes.
-pub(super) const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A warning names this many keys.
 const MAX_NAMED: usize = 10;
 
 /// Waits at most until `deadline` for a member to confirm all writes, and returns whether one has. The node must reject
 /// writes by now, and keep gossiping.
-pub(super) async fn hand_over<R: Runtime>(shared: &Shared, map: Option<&SharedMap>, deadline: Instant) -> bool {
+pub(crate) async fn hand_over<R: Runtime>(shared: &Shared, map: Option<&SharedMap>, deadline: Instant) -> bool {
     let lifecycle = &shared.lifecycle;
     let (version, has_live_peer) = shared.read(|node, _| (node.version(), node.live_nodes().len() > 1));
     let has_notified = lifecycle.farewell.get().is_some_and(|farewell| farewell.notified > 0);

@@ -208,7 +208,7 @@ def test_a_stalled_callback_gets_the_present_value_or_deletion_of_each_missed_ke
 
         node.on_key_change(late, "app/new")
         two.write({"app/changed": 1, "app/deleted": None, **{f"app/new{number}": number for number in range(100)}})
-        node.wait_for(lambda snapshot: all(len(it.key_values()) > 100 for it in snapshot.with_key("app/same")), PATIENCE)
+        node.wait_for_key("app/new99", "two", PATIENCE)
         for number in range(50):
             node.set("other", number)
         mirror.resumed.set()

@@ -20,7 +20,7 @@ pub(super) struct Mirror {
     values: BTreeMap<usize, BTreeMap<String, String>>,
     /// The processes that the node has ever ceased to list.
     pub(super) forgotten: BTreeSet<usize>,
-    blocked_until: Duration,
+    pub(super) blocked_until: Duration,
 }
 
 /// Adds the hook of the process `me`.

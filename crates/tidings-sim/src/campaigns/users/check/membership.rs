@@ -198,7 +198,10 @@ impl History {
         // member has just stopped answering."
         let silent = self.stops_around(began).saturating_sub(1);
         let has_enough_peers = silent == 0 || (silent == 1 && self.running().count() >= 4);
-        if self.is_settled_since(began) && has_enough_peers && (timed_out || took > HEALTHY_STOP) {
+        // "plus the time that it waits for the node's hooks"
+        let blocked_until = self.processes[me].mirror.as_ref().map_or(began, |mirror| mirror.blocked_until);
+        let is_slow = took > HEALTHY_STOP + blocked_until.saturating_sub(began);
+        if self.is_settled_since(began) && has_enough_peers && (timed_out || is_slow) {
             self.violate(Guarantee::Leaving, me, format_args!("{summary} in a healthy cluster"));
         }
     }

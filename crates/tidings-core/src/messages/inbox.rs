@@ -96,3 +96,20 @@ impl Inbox {
         if is_within { Ok(()) } else { Err("the inbox is over its limit") }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::id;
+
+    #[test]
+    fn refusal_concerns_only_the_applications_direct_messages() {
+        let inbox = Inbox { refuses_direct: true, ..Inbox::default() };
+        let has_room = |(kind, body): (MessageKind, &'static [u8])| {
+            inbox.has_room_for(&Message { from: id("a", 1), body: body.into(), kind }, &Limits::default())
+        };
+        let messages =
+            [(MessageKind::Direct, &b"text"[..]), (MessageKind::Direct, TAG), (MessageKind::Broadcast, b"text")];
+        assert_eq!(messages.map(has_room), [false, true, true]);
+    }
+}

@@ -189,13 +189,14 @@ fn recorded_inputs_and_outputs_round_trip() {
         net.nodes[0].set_handshake(now, Handshake::Tls);
         net.nodes[0].set_event_room(now, Some(EventRoom { events: 1, bytes: 2 }));
         net.nodes[0].ask_for_copies(now, 1, 2);
+        net.nodes[0].refuse_direct_messages(now, true);
         net.nodes[0].publish_authorities(now, "issuers=1 trusted=1").unwrap();
         net.nodes[0].publish_agent_report(now, "software=1").unwrap();
         net.nodes[0].leave(now);
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 32];
+        let mut kinds = [false; 33];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -217,6 +218,7 @@ fn recorded_inputs_and_outputs_round_trip() {
                 Input::PublishAgentReport { .. } => 27,
                 Input::TooLong { .. } => 28,
                 Input::SeedVerdict { .. } => 30,
+                Input::RefuseDirectMessages { .. } => 32,
                 Input::Set { key, value, .. } => {
                     assert!(["kept", "fading", "short", "tidings.no", "gone"].contains(key) && value.len() == 1);
                     4
@@ -294,7 +296,7 @@ fn recorded_inputs_and_outputs_round_trip() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 32]);
+        assert_eq!(kinds, [true; 33]);
     }
 }
 

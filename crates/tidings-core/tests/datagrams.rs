@@ -88,10 +88,10 @@ impl Net {
 }
 
 #[test]
-fn idle_cluster_and_short_updates_need_no_connections() {
+fn idle_cluster_and_short_updates_need_only_the_watchers_connections() {
     let mut net = Net::new(4, |_| true);
     net.run_for(Duration::from_secs(300));
-    assert_eq!(net.rules.connections, 0);
+    assert_eq!(net.rules.connections, 4, "each node renews its connection to the member that it watches");
     assert!(net.rules.datagrams.len() > 100, "{}", net.rules.datagrams.len());
     let longest = net.rules.datagrams.iter().map(|(_, _, datagram)| datagram.payload.len()).max();
     assert!(longest < Some(120), "{longest:?}");
@@ -115,7 +115,7 @@ fn idle_node_sends_at_most_350_bytes_per_second() {
     let mut net = Net::new(NODES, |_| true);
     net.run_for(Duration::from_secs(SECONDS as u64));
     let bytes: usize = net.rules.datagrams.iter().map(|(_, _, datagram)| OVERHEAD + datagram.payload.len()).sum();
-    assert_eq!(net.rules.connections, 0);
+    assert_eq!(net.rules.connections, NODES, "each node renews its connection to the member that it watches");
     assert!(bytes <= 350 * NODES * SECONDS, "{} bytes a second", bytes / NODES / SECONDS);
 }
 
@@ -332,7 +332,8 @@ fn oversized_datagram_answer_waits_for_a_slow_connection() {
 #[test]
 fn request_without_a_clock_needs_a_token_first() {
     const CLOCK: usize = 6;
-    let mut net = Net::new(2, |_| true);
+    // Otherwise the late timer would add an announcement to the round's question.
+    let mut net = Net::with(2, |_| true, |config| config.detect_lateness = false);
     net.now += Duration::from_secs(1);
     net.wake(0);
     let mut answers = Vec::new();

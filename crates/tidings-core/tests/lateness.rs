@@ -66,6 +66,13 @@ impl Net {
         Net::with(count, dialect, datagram_bytes, |_, _| ())
     }
 
+    /// Nodes that open a connection for each exchange, and keep none.
+    fn with_new_connections(count: u8) -> Net {
+        Net::with(count, Dialect::Tidings, 0, |_, config| {
+            (config.detect_refusals, config.reuse_connections) = (false, false)
+        })
+    }
+
     fn with(count: u8, dialect: Dialect, max_datagram_bytes: usize, change: impl Fn(u8, &mut Config)) -> Net {
         let node = |index: u8| {
             let mut config = Config::new(NodeId::new(format!("node{index}"), 1, Address::from(socket(index.into()))));
@@ -174,7 +181,7 @@ fn late_datagram_answer_cancels_the_fallback_connection() {
 #[test]
 fn pending_connection_prevents_redial_and_counts_as_evidence() {
     for nodes in [2, 3, 8] {
-        let mut net = Net::new(nodes, Dialect::Tidings, 0);
+        let mut net = Net::with_new_connections(nodes);
         net.stop(1, SECOND * 100);
         net.run(SECOND * 3);
         // Each peer has at most a round's exchange, a probe and a second probe after the first has timed out.
@@ -188,7 +195,7 @@ fn pending_connection_prevents_redial_and_counts_as_evidence() {
 
 #[test]
 fn node_out_of_file_descriptors_accuses_nobody() {
-    let mut net = Net::new(4, Dialect::Tidings, 0);
+    let mut net = Net::with_new_connections(4);
     net.rules[0].lacks_descriptors = true;
     net.run(SECOND * 120);
     assert!(net.rules[0].dials > 100 && net.alarms().is_empty(), "{:?}", net.alarms());

@@ -492,10 +492,10 @@ fn an_empty_ack_ends_an_exchange() {
 /// How many exchanges a node opens when a stranger dials in as `count` aiocluster nodes, one after the other, which nobody can
 /// reach.
 fn dials_for_invented(dialect: Option<Dialect>, count: u64) -> (usize, usize) {
-    let mut a = node_with(Config { dialect, ..config("a") });
+    // No timer is served, so that no round runs.
+    let mut a = node_with(Config { dialect, detect_lateness: false, ..config("a") });
     let mut dials = 0;
     for number in 0..count {
-        // No round is run.
         let now = Instant::from_millis(200 * number);
         let exchange = a.accept(now, PEER).unwrap();
         let entry = NodeDigest { run: None, ..entry(&id(&format!("python{number}"), 1), 1) };

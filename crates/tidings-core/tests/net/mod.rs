@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::vec::Vec;
 
 use tidings_core::internal::{Abort, Datagram, Next, NodeIo, Reply, Transmit, Via};
-use tidings_core::{Address, Bytes, Event, Instant, Node, Outcome, PeerIdentity, Recipient, Rejected};
+use tidings_core::{Address, Bytes, Event, ExchangeId, Instant, Node, Outcome, PeerIdentity, Recipient, Rejected};
 
 use driven::Driven;
 
@@ -30,7 +30,7 @@ pub(crate) enum Mishap {
     Unwanted,
     /// A node rejects a packet.
     Rejected,
-    /// A node waits for a packet without having sent one. Its connection is closed.
+    /// A node waits for a packet without having sent one, on a connection that it does not keep. Its connection is closed.
     Waiting,
 }
 
@@ -109,6 +109,8 @@ pub(crate) struct Net<R, N = Node> {
     pub(crate) datagrams: VecDeque<Flight>,
     pub(crate) packets: Vec<Packet>,
     pub(crate) rules: R,
+    /// The two ends of each open connection.
+    connections: Vec<[(usize, Via); 2]>,
     /// Where each node is reached, even if it advertises another address later.
     addresses: Vec<Address>,
 }
@@ -123,6 +125,7 @@ impl<R: Rules<N>, N: Driven> Net<R, N> {
             datagrams: VecDeque::new(),
             packets: Vec::new(),
             rules,
+            connections: Vec::new(),
             addresses: Vec::new(),
         };
         nodes.into_iter().for_each(|node| net.add(node));
@@ -219,6 +222,7 @@ impl<R: Rules<N>, N: Driven> Net<R, N> {
                 let packet = self.packets.swap_remove(position);
                 self.lose_packet(&packet, Outcome::Failed);
             }
+            self.hang_up(index, abort.exchange);
         }
         self.events[index].extend(std::iter::from_fn(|| self.nodes[index].poll_event()));
         while self.nodes[index].poll_response().is_some() {}
@@ -243,8 +247,13 @@ impl<R: Rules<N>, N: Driven> Net<R, N> {
             Self::note(Mishap::UnknownAddress, from);
             return self.close(from, sender, Outcome::Refused);
         };
-        let opening = Packet { from, to, sender, receiver: None, bytes, is_last: false, is_copied: false };
+        let receiver =
+            self.connections.iter().find(|[dialler, _]| *dialler == (from, sender)).map(|[_, (_, via)]| *via);
+        let opening = Packet { from, to, sender, receiver, bytes, is_last: false, is_copied: false };
         match self.rules.dial(&mut self.nodes[from], self.now, &opening) {
+            Ok(()) if receiver.is_some() && !self.nodes[from].handle_connected(self.now, exchange) => {
+                self.close(from, sender, Outcome::Failed);
+            }
             Ok(()) => self.packets.push(opening),
             Err(outcome) => self.close(from, sender, outcome),
         }
@@ -288,13 +297,17 @@ impl<R: Rules<N>, N: Driven> Net<R, N> {
         let Packet { from, to, sender, is_last, .. } = *packet;
         let via = packet.receiver.or_else(|| self.connect(packet))?;
         let reply = self.rules.handle_packet(&mut self.nodes[to], self.now, via, &packet.bytes);
+        let is_kept = reply.next == Next::Read && self.nodes[to].is_kept(via.exchange());
         self.collect(to);
         if reply.rejected.is_some() {
             Self::note(Mishap::Rejected, to);
         }
 
         if reply.packet.is_none() {
-            if reply.next == Next::Read {
+            if is_kept && !is_last {
+                return None;
+            }
+            if reply.next == Next::Read && !is_kept {
                 Self::note(Mishap::Waiting, to);
             }
             self.close(to, via, Outcome::Done);
@@ -323,6 +336,7 @@ impl<R: Rules<N>, N: Driven> Net<R, N> {
             self.close(to, accepted, Outcome::Failed);
             return None;
         }
+        self.connections.push([(from, sender), (to, accepted)]);
         Some(accepted)
     }
 
@@ -336,5 +350,17 @@ impl<R: Rules<N>, N: Driven> Net<R, N> {
 
     fn close(&mut self, index: usize, via: Via, outcome: Outcome) {
         self.input(index, |node, now| node.handle_closed(now, via.exchange(), outcome));
+        self.hang_up(index, via.exchange());
+    }
+
+    /// Forgets a connection that a node has closed. If the peer keeps it, no packet would tell the peer, so this does.
+    fn hang_up(&mut self, index: usize, exchange: ExchangeId) {
+        let is_closed = |(node, via): &(usize, Via)| *node == index && via.exchange() == exchange;
+        let Some(position) = self.connections.iter().position(|ends| ends.iter().any(is_closed)) else { return };
+        for (peer, via) in self.connections.swap_remove(position) {
+            if self.nodes[peer].is_kept(via.exchange()) && self.rules.runs(peer, self.now) {
+                self.close(peer, via, Outcome::Done);
+            }
+        }
     }
 }

@@ -69,7 +69,7 @@ fn accuse_long_ago(world: &mut World, accused: usize) {
 
 #[test]
 fn busy_node_verifies_an_old_accusation() {
-    let mut world = World::new(in_ring_order(200));
+    let mut world = World::with(in_ring_order(200), |config| config.detect_lateness = true);
     let stall = |world: &mut World| {
         world.now += Duration::from_millis(900);
         world.pass(Duration::from_millis(100));

@@ -41,18 +41,22 @@ struct EndedPb {
     cursor: Option<u64>,
 }
 
-/// Has the first peer list `entries` as ended in all its answers, and announce another page.
-fn claim_ended(world: &mut World, entries: Vec<Entry>) {
-    let packet = packed(Message { rumours: entries, ..world.peers[0].message(Kind::Answer) });
+/// Has a peer list `entries` as ended in all its answers, and announce another page.
+fn claim_ended(peer: &mut Peer, entries: Vec<Entry>) {
+    let packet = packed(Message { rumours: entries, ..peer.message(Kind::Answer) });
     let message = PacketPb::decode(&*packet).expect("a packet").tidings.expect("a message");
     let ended = Some(EndedPb { entries: message.rumours, cursor: Some(0) });
-    world.peers[0].appendix = PacketPb { tidings: None, versions: Some(VersionsPb { ended }) }.encode_to_vec();
+    peer.appendix = PacketPb { tidings: None, versions: Some(VersionsPb { ended }) }.encode_to_vec();
 }
 
 /// Returns how many exchanges about ended members the node opens within `time`, transfers included.
 fn questions_within(world: &mut World, time: Duration) -> usize {
     world.opened.clear();
     world.pass(time);
+    questions(world)
+}
+
+fn questions(world: &World) -> usize {
     let packets = world.opened.iter().map(|packet| PacketPb::decode(&**packet).expect("a packet"));
     packets.filter_map(|packet| packet.versions?.ended).count()
 }
@@ -65,8 +69,11 @@ fn kill_last(world: &mut World) -> Peer {
     dead
 }
 
+/// The first peer's pages are empty so far, but do not end.
 fn fetching_world() -> World {
-    World::with(in_ring_order(2), |config| (config.limits.max_nodes, config.fetch_ended_within) = (1_000, MINUTE))
+    let mut peers = in_ring_order(2);
+    claim_ended(&mut peers[0], Vec::new());
+    World::with(peers, |config| (config.limits.max_nodes, config.fetch_ended_within) = (1_000, MINUTE))
 }
 
 fn dead(id: &NodeId) -> Entry {
@@ -93,7 +100,7 @@ fn invented_version_costs_a_few_exchanges_a_round_until_the_lie_ends() {
     let mut world = World::new(in_ring_order(3));
     let owner = kill_last(&mut world);
     let lie = Entry { node: Named::Hash(owner.hash()), run: owner.run, max_version: 9, ..dead(&owner.id) };
-    claim_ended(&mut world, vec![lie]);
+    claim_ended(&mut world.peers[0], vec![lie]);
     world.pass(MINUTE);
     let questions = questions_within(&mut world, MINUTE);
     assert!((30..=4 * 60).contains(&questions), "{questions}");
@@ -106,7 +113,7 @@ fn invented_version_costs_a_few_exchanges_a_round_until_the_lie_ends() {
 fn invented_ended_members_leave_room_and_cause_no_events() {
     let mut world = fetching_world();
     for page in 0..10 {
-        claim_ended(&mut world, (0..100).map(|number| dead(&id(&format!("n{page}-{number}"), 1))).collect());
+        claim_ended(&mut world.peers[0], (0..100).map(|number| dead(&id(&format!("n{page}-{number}"), 1))).collect());
         world.pass(Duration::from_secs(2));
     }
     assert_eq!(world.node.dead_nodes().len(), 1_000 / 8);
@@ -120,8 +127,8 @@ fn invented_ended_members_leave_room_and_cause_no_events() {
 #[test]
 fn endless_pages_are_given_up() {
     let mut world = fetching_world();
-    claim_ended(&mut world, Vec::new());
-    assert_eq!(questions_within(&mut world, 18 * MINUTE), 1_024);
+    world.pass(18 * MINUTE);
+    assert_eq!(questions(&world), 1_024);
 }
 
 #[test]
@@ -129,7 +136,10 @@ fn page_cannot_end_or_replace_a_live_member() {
     let mut world = fetching_world();
     let live = world.peers[1].id.clone();
     let accused = entry(&live, world.peers[1].run, 0, DEAD);
-    claim_ended(&mut world, vec![accused, dead(&id(live.name(), 2)), dead(&id("node", 2)), dead(&id("other", 1))]);
+    claim_ended(
+        &mut world.peers[0],
+        vec![accused, dead(&id(live.name(), 2)), dead(&id("node", 2)), dead(&id("other", 1))],
+    );
     world.pass(MINUTE);
     assert_eq!(world.node.dead_nodes(), [id("other", 1)]);
     assert_eq!(world.events(), []);
@@ -139,7 +149,7 @@ fn page_cannot_end_or_replace_a_live_member() {
 fn old_reports_bring_back_no_fetched_member() {
     let mut world = fetching_world();
     let ended = id("ended", 1);
-    claim_ended(&mut world, vec![dead(&ended)]);
+    claim_ended(&mut world.peers[0], vec![dead(&ended)]);
     world.pass(Duration::from_secs(5));
     world.peers[1].says = vec![entry(&ended, RUN, 7, Status::Live { seen_ms: 5_000 })];
     world.call(1);

@@ -224,8 +224,8 @@ fn indirect_probes_use_budget_without_delaying_own_probes() {
 /// Otherwise this node would list the member for much longer than those that have its farewell.
 #[test]
 fn silence_after_a_lost_farewell_counts_from_the_leave() {
-    // With one exchange per round, the node dials only the witness.
-    let mut world = World::with(in_ring_order(2), |config| config.gossip_count = 1);
+    // With one exchange per round, and no member to watch, the node dials only the witness.
+    let mut world = World::with(in_ring_order(2), |config| (config.gossip_count, config.detect_refusals) = (1, false));
     world.peers[MEMBER].is_silent = true;
     world.pass(ROUND * 90);
     let silent_for = (90..110).find_map(|second| {

@@ -40,7 +40,9 @@ fn greedy_requester_gets_a_limited_share_per_round() {
 
 #[test]
 fn each_probe_request_is_counted_once() {
-    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1), Peer::new(id("c", 1), 1)]);
+    // A watcher's dial looks like a probe on the wire, and is none.
+    let peers = ["a", "b", "c"].map(|name| Peer::new(id(name, 1), 1)).into();
+    let mut world = World::with(peers, |config| config.detect_refusals = false);
     world.peers[0].is_silent = true;
     let before = world.node.stats().probes;
     world.pass(Duration::from_secs(10));

@@ -31,7 +31,8 @@ fn forgetting_a_member_restores_the_previous_fingerprint() {
 fn full_table_evicts_the_longest_ended_members_first() {
     for ended in [[5, 2], [2, 5]] {
         let peers = (0..8).map(|number| Peer::new(id(&format!("peer{number}"), 1), number + 1)).collect();
-        let mut world = World::with(peers, |config| config.limits.max_nodes = 9);
+        // Nodes that reuse connections expect random calls more rarely, and so wait longer for a silent member.
+        let mut world = World::with(peers, |config| (config.limits.max_nodes, config.reuse_connections) = (9, false));
         for peer in ended {
             world.peers[peer].is_silent = true;
             // These peers probe for nobody, so only a long silence ends it.

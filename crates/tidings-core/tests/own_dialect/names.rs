@@ -122,7 +122,10 @@ fn challenged_holder_that_a_peer_does_not_list_is_dialled_at_once() {
 /// The node hears of another `generation` of a member, from a peer that `lists_holder` or not. Returns whether the node
 /// dials that process within two rounds, which is before the sweep of so many members reaches it.
 fn dials_challenger(is_starved: bool, lists_holder: bool, generation: u64) -> bool {
-    let mut world = World::new(in_ring_order(100).into_iter().chain([Peer::new(id("b", 5), 20)]).collect());
+    let mut world =
+        World::with(in_ring_order(100).into_iter().chain([Peer::new(id("b", 5), 20)]).collect(), |config| {
+            config.detect_lateness = true
+        });
     let lateness = Duration::from_millis(if is_starved { 400 } else { 0 });
     world.now = world.node.poll_timeout().expect("a next round") + lateness;
     world.node.handle_timeout(world.now);
@@ -228,7 +231,9 @@ fn lists_caller(handshake: Handshake, is_starved: bool, answers: bool, (generati
     let holder = Peer::new(id("b", 5), 20);
     let introduction = entry(&holder.id, holder.run, 0, LIVE);
     // No accusation results, because the relays report no failed probes.
-    let mut world = World::new(in_ring_order(5).into_iter().chain(answers.then_some(holder)).collect());
+    let mut world = World::with(in_ring_order(5).into_iter().chain(answers.then_some(holder)).collect(), |config| {
+        config.detect_lateness = true
+    });
     world.node.set_handshake(world.now, handshake);
     world.peers[0].says = vec![introduction];
     world.call(0);

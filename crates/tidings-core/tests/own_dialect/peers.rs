@@ -161,6 +161,8 @@ impl World {
         let mut config = Config::new(id("node", 1));
         config.dialect = Some(Dialect::Tidings);
         config.seeds = peers.iter().map(|peer| peer.id.gossip_advertise_addr().clone()).collect();
+        // `pass` polls the node at a fixed rate.
+        config.detect_lateness = false;
         change(&mut config);
         let now = Instant::from_secs(1_000);
         let node = Node::new(config, Carriers::PLAIN_TCP, now, [1; 32]).expect("a valid config");

@@ -31,7 +31,10 @@ impl Checks {
     fn new_node(&mut self, now: Instant, index: usize, generation: u64) -> Node {
         let mut seed = [0; 32];
         self.rng.fill_bytes(&mut seed);
-        Node::new((self.make)(index, generation), Carriers::PLAIN_TCP, now, seed).expect("a valid config")
+        // The faults copy, forge and reorder packets, which a kept connection would carry into its next exchange.
+        let mut config = (self.make)(index, generation);
+        (config.detect_refusals, config.reuse_connections) = (false, false);
+        Node::new(config, Carriers::PLAIN_TCP, now, seed).expect("a valid config")
     }
 }
 

@@ -77,9 +77,8 @@ impl Net {
             config.seeds = vec![socket(0).into()];
             let mut seed = [0; 32];
             seed[..2].copy_from_slice(&socket(index).port().to_le_bytes());
-            let mut node = Node::new(config, Carriers::PLAIN_TCP, Instant::ZERO, seed).expect("a valid config");
-            node.set_max_datagram_bytes(Instant::ZERO, 1_200);
-            node
+            let carriers = Carriers { max_datagram_bytes: 1_200, ..Carriers::PLAIN_TCP };
+            Node::new(config, carriers, Instant::ZERO, seed).expect("a valid config")
         };
         Net::of(Meter::default(), (0..count).map(node))
     }

@@ -152,9 +152,8 @@ fn node(number: usize, generation: u64, now: Instant) -> Node {
     config.seeds = vec![socket((number + 1) % NODES).into()];
     let mut seed = [u8::try_from(number).expect("few nodes"); 32];
     seed[..8].copy_from_slice(&generation.to_le_bytes());
-    let mut node = Node::new(config, Carriers::PLAIN_TCP, now, seed).expect("a valid config");
-    node.set_max_datagram_bytes(now, MAX_BYTES);
-    node
+    let carriers = Carriers { max_datagram_bytes: MAX_BYTES, ..Carriers::PLAIN_TCP };
+    Node::new(config, carriers, now, seed).expect("a valid config")
 }
 
 fn socket(number: usize) -> SocketAddr {

@@ -61,6 +61,9 @@ const WINDOW_ONSET: Duration = Duration::from_secs(1);
 /// For how long the window applies.
 const WINDOW_PERIOD: Duration = Duration::from_secs(30);
 
+/// A full link shows in some way within this time, if members are silent because of it.
+const SIGN_INTERVAL: Duration = Duration::from_secs(3);
+
 /// The evidence that a link is full.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -76,6 +79,8 @@ pub(crate) struct Congestion {
     queue: Spell,
     throttled: Spell,
     window_until: Instant,
+    /// When an answer was last slow, a handshake hung, a member refuted, or an exchange with a live one was lost.
+    last_sign: Instant,
 }
 
 /// A time without a gap in which a state holds.
@@ -162,12 +167,14 @@ impl Congestion {
     /// Records that hosts have accepted connections, and their handshakes hang. A host that has vanished accepts none, so
     /// this needs no refutation.
     pub(crate) fn note_hanging_handshakes(&mut self, now: Instant) {
+        self.last_sign = now;
         self.window_until = now + WINDOW_PERIOD;
         self.throttled.extend(now, THROTTLE_AFTER_HANGING);
     }
 
     /// Records that loss keeps the member table from this node.
     pub(super) fn note_crowding_out(&mut self, now: Instant) {
+        self.last_sign = now;
         self.throttled.extend(now, THROTTLE_WHILE_CROWDED_OUT);
     }
 
@@ -175,6 +182,7 @@ impl Congestion {
     /// did not cause its silence.
     pub(crate) fn note_refutation(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
         if !busy.is_spared(now, member) {
+            self.last_sign = now;
             if !self.has_recent_refutation(now) {
                 self.refutations_since = now;
             }
@@ -191,7 +199,19 @@ impl Congestion {
 
     /// Records that a member is alive, although it did not answer an exchange.
     pub(super) fn note_loss(&mut self, now: Instant) {
+        self.last_sign = now;
         self.lost_at = Some(now);
+    }
+
+    /// Records that several members do not answer. Unless the link also shows signs of being full, they are gone or cut
+    /// off, and this node stops holding back. Otherwise the dials to them would keep its window full.
+    ///
+    /// Protocol: `plain-silence`.
+    pub(super) fn note_silence(&mut self, now: Instant) {
+        if now >= self.last_sign + SIGN_INTERVAL {
+            self.throttled.until = self.throttled.until.min(now);
+            self.window_until = self.window_until.min(now);
+        }
     }
 
     /// Records an answer. Returns whether it has waited in a queue that does harm, so that the pacer must slow down.
@@ -203,6 +223,7 @@ impl Congestion {
         if !answer.is_slow() {
             return false;
         }
+        self.last_sign = now;
 
         // On a connection, the retransmissions after a loss look like a queue.
         let is_telling = answer.is_datagram || self.is_congested(now);

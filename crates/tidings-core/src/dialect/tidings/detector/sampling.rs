@@ -16,11 +16,18 @@ const SAMPLED_PER_ROUND: usize = 16;
 /// The number of members that a busy node probes in each round. It samples only to learn that it is no longer cut off.
 const SAMPLED_WHILE_BUSY: usize = 2;
 
+/// With this many members in doubt, this node checks whether a full link still explains their silence.
+const MIN_SILENT: usize = 2;
+
 impl Prober<'_> {
     /// Probes random members while this node may be cut off. Called once per round.
     ///
     /// Protocol: `reach-sample`.
     pub(crate) fn sample_reach(&mut self) {
+        if self.detection.doubts.undecided_len() >= MIN_SILENT {
+            self.detection.congestion.note_silence(self.at.now);
+        }
+
         let has_cause = self.misses_neighbours()
             || (self.detection.reach.state != State::Connected && self.detection.doubts.undecided_len() > 0);
         let is_cpu_starved = self.pace(None).is_cpu_starved;

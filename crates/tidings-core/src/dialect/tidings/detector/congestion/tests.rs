@@ -161,3 +161,22 @@ fn window_lasts_only_if_it_is_full_just_after_a_refutation() {
     assert!(congestion.is_throttled(secs(125)) && !congestion.is_congested(secs(125)));
     assert_eq!([129, 130].map(|second| congestion.window(secs(second))), [Some(secs(0)..=secs(129)), None]);
 }
+
+#[test]
+fn silence_ends_throttling_unless_the_link_still_shows_that_it_is_full() {
+    let holds_back = |sign: fn(&mut Congestion)| {
+        let mut congestion = calm();
+        congestion.note_hanging_handshakes(secs(100));
+        sign(&mut congestion);
+        congestion.note_full_window(secs(103));
+        congestion.note_silence(secs(104));
+        [congestion.is_throttled(secs(104)), congestion.window(secs(104)).is_some()]
+    };
+    assert_eq!(holds_back(|_| ()), [false; 2]);
+
+    assert_eq!(holds_back(|it| it.note_hanging_handshakes(secs(102))), [true; 2]);
+    assert_eq!(holds_back(|it| it.note_loss(secs(102))), [true; 2]);
+    assert_eq!(holds_back(|it| it.note_crowding_out(secs(102))), [true; 2]);
+    assert_eq!(holds_back(|it| refute(it, 102)), [true; 2]);
+    assert_eq!(holds_back(|it| answer(it, 102..103, 1, after(LATE))), [true; 2]);
+}

@@ -75,8 +75,8 @@ step_simulation() {
     simulate
     # The tests have built it.
     run "$target/simulation/tidings-sim" users --seeds 50 --jobs 2
-    run "$target/simulation/tidings-sim" swarm --edition 4 --dialect tidings --seeds 2 --jobs 2 --keep-going
-    run "$target/simulation/tidings-sim" swarm --edition 5 --dialect tidings --seeds 8 --jobs 2 --keep-going
+    run "$target/simulation/tidings-sim" swarm --kind large --seeds 2 --jobs 2 --keep-going
+    run "$target/simulation/tidings-sim" swarm --kind recovery --seeds 8 --jobs 2 --keep-going
     run "$target/simulation/tidings-sim" ordinary --from 10 --seeds 7 --jobs 2
 }
 

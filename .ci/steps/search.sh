@@ -3,7 +3,7 @@
 # The simulator's longest tests, and many more clusters, each with the sizes and faults of its seed. A part that fails does
 # not keep the others from running.
 step_swarm() {
-    local dialect edition failed=() seeds=${SWARM_SEEDS:-100}
+    local dialect failed=() seeds=${SWARM_SEEDS:-100}
     # The first part builds it.
     local simulator=$target/simulation/tidings-sim
     part() { run "$@" || failed+=("$*"); }
@@ -12,11 +12,9 @@ step_swarm() {
     part cargo test --locked "${workspace[@]}" --lib -- --ignored long_histories
     part cargo test --locked "${workspace[@]}" --test restarts -- --ignored --nocapture
     for dialect in aiocluster tidings; do
-        for edition in 1 2 3; do
-            part "$simulator" swarm --seeds "$seeds" --jobs 2 --dialect "$dialect" --edition "$edition"
-        done
+        part "$simulator" swarm --seeds "$((3 * seeds))" --jobs 2 --dialect "$dialect"
     done
-    part "$simulator" swarm --edition 5 --dialect tidings --seeds "$seeds" --jobs 2 --keep-going
+    part "$simulator" swarm --kind recovery --seeds "$seeds" --jobs 2 --keep-going
     part "$simulator" users --from 50 --seeds "$((5 * seeds))" --jobs 2
     ((${#failed[@]} == 0)) || fail "these parts have failed:$(printf '\n  %s' "${failed[@]}")"
 }

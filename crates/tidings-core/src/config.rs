@@ -238,10 +238,8 @@ impl ExchangeTimeouts {
 
 /// Settings of the phi-accrual failure detector, with aiocluster's names.
 ///
-/// The defaults differ from aiocluster's. They were chosen by measurement (tidings-sim's README, "The aiocluster
-/// dialect"): they detect crashes sooner than [`FailureDetectorConfig::aiocluster`], especially of nodes that started
-/// recently, and raise fewer false alarms when packets are lost. Nodes with different settings can share a
-/// cluster.
+/// The defaults differ from aiocluster's. They detect crashes sooner than [`FailureDetectorConfig::aiocluster`],
+/// especially of nodes that started recently. Nodes with different settings can share a cluster.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
 #[non_exhaustive]

@@ -11,22 +11,19 @@
 //! - [`Network`], [`Queue`] and [`Measure`] are the links, the event queue and the measurements on their own, so that
 //!   you can simulate other systems under the same conditions.
 //! - [`swarm`] generates a scenario from any seed, and shrinks scenarios that fail.
-//! - [`frontier`] compares many settings of the failure detector in one and the same run.
-//!
 //! - [`replay`] and [`play`] replay a [recording](record) of a production node, or of a node in a [`World`], so that
 //!   a problem in production becomes a test.
 //!
 //! The feature `runtime` adds the module `runtime`, which runs a complete service in virtual time: the driver's
 //! `Cluster`, its subscriptions and your own async code.
 //!
-//! The command `tidings-sim` provides `run`, `swarm`, `users`, `ordinary`, `life`, `frontier`, `report` and `replay`.
+//! The command `tidings-sim` provides `run`, `swarm`, `users`, `ordinary`, `life`, `report` and `replay`.
 //! Only the command needs the feature `cli`, which is on by default.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "cli")]
 mod campaigns;
 mod check;
-pub mod frontier;
 mod measure;
 mod net;
 mod outcome;

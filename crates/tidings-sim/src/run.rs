@@ -33,8 +33,6 @@ use crate::scenario::plan::{Action, Guest};
 use crate::scenario::{Checks, Scenario, ScenarioError};
 use crate::world::World;
 use days::Days;
-#[cfg(feature = "cli")]
-pub(crate) use equipment::MAX_DATAGRAM_BYTES;
 use equipment::equip;
 use guests::Visit;
 
@@ -80,14 +78,8 @@ pub(crate) fn run_and_catch(setup: &Setup) -> Result<Report, ScenarioError> {
     simulation.run()
 }
 
-/// Like [`run`], but calls `tap` after each step with the node that the step affected.
-pub(crate) fn run_with_tap<'a>(scenario: &'a Scenario, tap: Tap<'a>) -> Result<Report, ScenarioError> {
-    let mut simulation = Simulation::new(scenario, None)?;
-    simulation.tap = Some(tap);
-    simulation.run()
-}
-
 /// A callback that inspects a node after each step.
+#[cfg(test)]
 type Tap<'a> = &'a mut dyn FnMut(&World, usize);
 
 struct Simulation<'a> {
@@ -143,6 +135,7 @@ struct Simulation<'a> {
     recorded: Option<usize>,
     /// Whether a panic is caught and reported as a violation.
     catches_panics: bool,
+    #[cfg(test)]
     tap: Option<Tap<'a>>,
 }
 
@@ -153,7 +146,6 @@ impl<'a> Simulation<'a> {
         let mut random = Random::from_seed(scenario.seed);
         let mut world = World::new(random.below(u64::MAX), scenario.link);
         equip(&mut world, scenario, hosts);
-        world.detect_refusals(true);
         let host_faults = hosts.map_or(&[][..], |hosts| &hosts.faults);
         let checker = Checker::new(scenario, host_faults, random.fork());
         let mut faults = random.fork();
@@ -269,6 +261,7 @@ impl<'a> Simulation<'a> {
             moves: 0,
             recorded: None,
             catches_panics: false,
+            #[cfg(test)]
             tap: None,
         };
         simulation.schedule_write();
@@ -347,6 +340,7 @@ impl<'a> Simulation<'a> {
             let next = until.min(self.next_write).min(self.next_message).min(sample);
             let before = self.world.now();
             while let Some(node) = self.world.step(next) {
+                #[cfg(test)]
                 if let Some(tap) = &mut self.tap {
                     tap(&self.world, node);
                 }
@@ -497,6 +491,14 @@ impl<'a> Simulation<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::swarm::Kind;
+
+    /// Like [`run`], but calls `tap` after each step with the node that the step affected.
+    fn run_with_tap<'a>(scenario: &'a Scenario, tap: Tap<'a>) -> Result<Report, ScenarioError> {
+        let mut simulation = Simulation::new(scenario, None)?;
+        simulation.tap = Some(tap);
+        simulation.run()
+    }
 
     #[test]
     fn faults_during_startup_wait_for_their_node() {
@@ -518,7 +520,7 @@ mod tests {
     #[test]
     fn containment_is_checked_in_every_large_seed() {
         for seed in 0..99 {
-            let Setup { scenario, hosts } = crate::swarm::large(seed);
+            let Setup { scenario, hosts } = Kind::Large.setup(seed, Dialect::Tidings);
             assert!(Simulation::new(&scenario, hosts.as_ref()).unwrap().containment.is_some(), "seed {seed}");
         }
     }
@@ -526,7 +528,7 @@ mod tests {
     #[test]
     fn departure_and_calm_are_checked_in_every_recovery_seed() {
         for seed in 0..99 {
-            let Setup { scenario, hosts } = crate::swarm::recovery(seed);
+            let Setup { scenario, hosts } = Kind::Recovery.setup(seed, Dialect::Tidings);
             let simulation = Simulation::new(&scenario, hosts.as_ref()).unwrap();
             let has_long_queue =
                 hosts.iter().flat_map(|hosts| &hosts.uplink).any(|it| it.queue > CalmReturns::LONGEST_QUEUE);

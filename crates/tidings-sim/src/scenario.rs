@@ -116,7 +116,7 @@ pub enum Checks {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Protocol {
-    /// `dialect`.
+    /// `dialect`. With [`Dialect::Tidings`], the default, nodes change to aiocluster's while a guest speaks only that.
     pub dialect: Dialect,
     /// `gossip_interval`.
     #[serde(with = "duration")]
@@ -147,6 +147,10 @@ pub struct Protocol {
     /// `failure_detector.max_interval`. By default, it follows from the gossip interval.
     #[serde(with = "optional_duration", skip_serializing_if = "Option::is_none")]
     pub max_interval: Option<Duration>,
+    /// `detect_refusals`.
+    pub detect_refusals: bool,
+    /// `detect_lateness`.
+    pub detect_lateness: bool,
     /// Whether the guests of a cluster in the dialect of tidings nodes speak only aiocluster's.
     #[serde(skip_serializing_if = "is_false")]
     pub aiocluster_guests: bool,
@@ -195,12 +199,17 @@ impl Default for Scenario {
     }
 }
 
+/// Returns the settings of a node whose user changes none.
+fn default_config() -> Config {
+    Config::new(NodeId::new("any", 1, address(0)))
+}
+
 impl Default for Protocol {
     fn default() -> Protocol {
-        let config = Config::new(NodeId::new("any", 1, address(0)));
+        let config = default_config();
         let detector = config.failure_detector;
         Protocol {
-            dialect: Dialect::Aiocluster,
+            dialect: Dialect::Tidings,
             interval: config.gossip_interval,
             gossip_count: config.gossip_count,
             max_payload_size: vec![config.max_payload_size],
@@ -213,6 +222,8 @@ impl Default for Protocol {
             prior_weight: detector.prior_weight,
             local_health_weight: detector.local_health_weight,
             max_interval: detector.max_interval,
+            detect_refusals: config.detect_refusals,
+            detect_lateness: config.detect_lateness,
             aiocluster_guests: false,
         }
     }
@@ -370,6 +381,8 @@ impl Scenario {
         config.failure_detector.prior_weight = protocol.prior_weight;
         config.failure_detector.local_health_weight = protocol.local_health_weight;
         config.failure_detector.max_interval = protocol.max_interval;
+        config.detect_refusals = protocol.detect_refusals;
+        config.detect_lateness = protocol.detect_lateness;
         config
     }
 
@@ -421,8 +434,7 @@ impl Scenario {
     /// Returns whether the time bounds of the guarantees are checked: in a formed cluster with default settings and clean
     /// links.
     pub(crate) fn has_time_bounds(&self) -> bool {
-        let has_defaults = self.protocol == Protocol { dialect: Dialect::Tidings, ..Protocol::default() };
-        has_defaults && self.formed && self.is_clean() && self.checks != Checks::Off
+        self.protocol == Protocol::default() && self.formed && self.is_clean() && self.checks != Checks::Off
     }
 
     /// Whether there are nodes that nobody can dial.

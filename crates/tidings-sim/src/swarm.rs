@@ -8,7 +8,11 @@ mod life;
 mod recovery;
 mod writes;
 
+use std::fmt;
+use std::str::FromStr;
 use std::time::Duration;
+
+use tidings_core::Dialect;
 
 use crate::net::{Latency, LinkConfig};
 use crate::outcome::Report;
@@ -19,9 +23,79 @@ use crate::scenario::fault::{Fault, FaultKind, Generation};
 use crate::scenario::{Checks, Protocol, Scenario, ScenarioError, Workload};
 use crate::text::Who;
 
-/// Generates the scenario of a seed: the number of nodes, their settings, and the faults.
-#[must_use]
-pub fn scenario(seed: u64) -> Scenario {
+/// What a seed describes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Kind {
+    /// 2 to 24 nodes with random settings, links, workload and faults. Three seeds in four have realistic
+    /// [`Hosts`](crate::Hosts).
+    #[default]
+    Small,
+    /// A large cluster, from which a node, a pair, a rack or a zone is cut off. Seeds below 10 have 200 nodes, those that
+    /// end in 99 have 1,000, and the others 150 to 300.
+    Large,
+    /// 2 to 200 nodes, of which some crash during stalls, cuts, deafness, loss, steps of a clock or restarts at new
+    /// addresses, perhaps behind a thin link.
+    Recovery,
+}
+
+impl Kind {
+    /// Generates the scenario of a seed. It is invalid unless this kind [has scenarios](Kind::speaks) in `dialect`.
+    #[must_use]
+    pub fn setup(self, seed: u64, dialect: Dialect) -> Setup {
+        let setup = match self {
+            Kind::Small => small(seed),
+            Kind::Large => large::setup(seed),
+            Kind::Recovery => recovery::setup(seed),
+        };
+        setup.speaking(dialect)
+    }
+
+    /// Whether this kind has scenarios in `dialect`.
+    #[must_use]
+    pub fn speaks(self, dialect: Dialect) -> bool {
+        self == Kind::Small || dialect == Dialect::Tidings
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Kind::Small => "small",
+            Kind::Large => "large",
+            Kind::Recovery => "recovery",
+        })
+    }
+}
+
+impl FromStr for Kind {
+    type Err = ScenarioError;
+
+    fn from_str(text: &str) -> Result<Kind, ScenarioError> {
+        let found = [Kind::Small, Kind::Large, Kind::Recovery].into_iter().find(|kind| kind.to_string() == text);
+        found.ok_or_else(|| ScenarioError::new(format!("{text:?} is not a kind; write small, large or recovery")))
+    }
+}
+
+/// The share of seeds in which a switch of the protocol is off.
+const SWITCHED_OFF: f64 = 0.125;
+
+/// Generates a scenario of [`Kind::Small`]. Each part draws from a generator of its own, so that a new part leaves the
+/// rest of a seed's scenario as it is.
+fn small(seed: u64) -> Setup {
+    let random = &mut Random::from_seed(seed.rotate_left(16) ^ 0x5317);
+    let mut scenario = scenario(seed);
+    scenario.protocol.detect_refusals = !random.chance(SWITCHED_OFF);
+    scenario.protocol.detect_lateness = !random.chance(SWITCHED_OFF);
+    // Some checks need ideal hosts.
+    if random.chance(0.25) {
+        return scenario.into();
+    }
+    connections::with_reuse(datagrams::with_strays(writes::with_load(hosts::with_hosts(scenario))))
+}
+
+/// Generates the number of nodes, their settings, and the faults.
+fn scenario(seed: u64) -> Scenario {
     let mut random = Random::from_seed(seed);
     let random = &mut random;
     let nodes = count(random, &[(2, 3), (4, 6), (4, 6), (7, 12), (13, 24)]);
@@ -49,38 +123,6 @@ pub fn scenario(seed: u64) -> Scenario {
     };
     let scenario = if seed % 8 == 7 { with_repeated_generation(scenario) } else { scenario };
     life::with_life(scenario).without_impossible_faults()
-}
-
-/// Generates the scenario of a seed on realistic [`Hosts`](crate::Hosts), for half of the seeds with quotas. This is
-/// the second edition of the swarm; [`scenario`] is the first.
-#[must_use]
-#[doc(hidden)]
-pub fn setup(seed: u64) -> Setup {
-    hosts::with_hosts(scenario(seed))
-}
-
-/// Generates the third edition of a seed: its [`setup`], with heavy writes, large states, datagrams that go astray or
-/// arrive minutes late, and connections that stay until a proxy or a NAT ends them.
-#[must_use]
-#[doc(hidden)]
-pub fn third_edition(seed: u64) -> Setup {
-    connections::with_reuse(datagrams::with_strays(writes::with_load(setup(seed))))
-}
-
-/// Generates the fourth edition of a seed: a large cluster in the tidings dialect, from which a node, a pair, a rack or
-/// a zone is cut off. Seeds below 10 have 200 nodes, those that end in 99 have 1,000, and the others 150 to 300.
-#[must_use]
-#[doc(hidden)]
-pub fn large(seed: u64) -> Setup {
-    large::setup(seed)
-}
-
-/// Generates the fifth edition of a seed: 2 to 200 nodes in the tidings dialect, of which some crash during stalls,
-/// cuts, deafness, loss, steps of a clock or restarts at new addresses, perhaps behind a thin link.
-#[must_use]
-#[doc(hidden)]
-pub fn recovery(seed: u64) -> Setup {
-    recovery::setup(seed)
 }
 
 /// Adds a case that random faults rarely produce: late in a long run, a well-known node restarts with the same
@@ -202,35 +244,19 @@ fn kind(random: &mut Random, nodes: usize, longest: Duration) -> FaultKind {
     }
 }
 
-/// Like [`run`](crate::run()), but a panic ends the run as a violation, with the panic's text.
-///
-/// # Errors
-/// Returns an error if the scenario is invalid.
-pub fn run(scenario: &Scenario) -> Result<Report, ScenarioError> {
-    run_setup(&scenario.clone().into())
-}
-
-/// Like [`run`], for a scenario with its hosts.
+/// Like [`Setup::run`], but a panic ends the run as a violation, with the panic's text.
 ///
 /// # Errors
 /// Returns an error if the setup is invalid.
-#[doc(hidden)]
-pub fn run_setup(setup: &Setup) -> Result<Report, ScenarioError> {
+pub fn run(setup: &Setup) -> Result<Report, ScenarioError> {
     run_and_catch(setup)
 }
 
 /// Shrinks a failing scenario while it still violates the same rule, in at most `budget` runs. Returns the smallest
 /// one with its report, or `None` if the scenario does not fail.
 #[must_use]
-pub fn shrink(scenario: &Scenario, budget: usize) -> Option<(Scenario, Report)> {
-    shrink_setup(&scenario.clone().into(), budget).map(|(setup, report)| (setup.scenario, report))
-}
-
-/// Like [`shrink`], for a scenario with its hosts.
-#[must_use]
-#[doc(hidden)]
-pub fn shrink_setup(setup: &Setup, budget: usize) -> Option<(Setup, Report)> {
-    shrink_with(setup, budget, |setup| run_setup(setup).ok())
+pub fn shrink(setup: &Setup, budget: usize) -> Option<(Setup, Report)> {
+    shrink_with(setup, budget, |setup| run(setup).ok())
 }
 
 fn shrink_with(setup: &Setup, budget: usize, run: impl Fn(&Setup) -> Option<Report>) -> Option<(Setup, Report)> {
@@ -306,6 +332,8 @@ fn smaller_scenarios(scenario: &Scenario, report: &Report) -> Vec<Scenario> {
     with(&|s| s.protocol.max_payload_size = vec![65_507]);
     with(&|s| s.seeds = 1);
     with(&|s| s.tls = false);
+    with(&|s| s.protocol.detect_refusals = true);
+    with(&|s| s.protocol.detect_lateness = true);
     for index in 0..scenario.faults.len() {
         with(&|s| s.faults[index].stagger = Duration::ZERO);
         with(&|s| s.faults[index].times /= 2);
@@ -328,15 +356,26 @@ mod tests {
     #[test]
     fn swarm_scenarios_are_valid_and_round_trip() {
         for seed in 0..300 {
-            let scenario = scenario(seed);
-            scenario.validate().unwrap();
-            let text = toml::to_string(&scenario).unwrap();
-            assert_eq!(toml::from_str::<Scenario>(&text).unwrap(), scenario, "{text}");
-            for setup in [setup(seed), third_edition(seed), large(seed)] {
+            let small = [Dialect::Tidings, Dialect::Aiocluster].map(|dialect| Kind::Small.setup(seed, dialect));
+            for setup in small.into_iter().chain([Kind::Large.setup(seed, Dialect::Tidings)]) {
                 setup.validate().unwrap();
                 let text = toml::to_string(&setup).unwrap();
                 assert_eq!(toml::from_str::<Setup>(&text).unwrap(), setup, "{text}");
             }
+        }
+    }
+
+    #[test]
+    fn each_switch_is_off_in_about_one_seed_of_eight() {
+        let setups: Vec<Setup> = (0..1_600).map(|seed| Kind::Small.setup(seed, Dialect::Tidings)).collect();
+        let protocols = || setups.iter().map(|setup| &setup.scenario.protocol);
+        let hosts = || setups.iter().filter_map(|setup| setup.hosts.as_ref());
+        for (off, all) in [
+            (protocols().filter(|it| !it.detect_refusals).count(), setups.len()),
+            (protocols().filter(|it| !it.detect_lateness).count(), setups.len()),
+            (hosts().filter(|it| !it.reuse_connections).count(), hosts().count()),
+        ] {
+            assert!((all / 11..all / 6).contains(&off), "{off} of {all}");
         }
     }
 
@@ -346,7 +385,7 @@ mod tests {
         let leave = fault_of(2, FaultKind::Leave {});
         let faults = vec![leave.clone(), crash.clone(), leave];
         let large = Scenario { nodes: 12, seeds: 9, tls: true, faults, ..Scenario::default() };
-        let some = run(&Scenario { nodes: 1, duration: Duration::from_secs(1), ..Scenario::default() }).unwrap();
+        let some = run(&Scenario { nodes: 1, duration: Duration::from_secs(1), ..Scenario::default() }.into()).unwrap();
         let fails = |setup: &Setup| {
             setup.validate().unwrap();
             let violated = setup.scenario.faults.contains(&crash).then_some(Rule::Agreement);

@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use tidings_core::internal::{NodeIo, Transmit};
 use tidings_core::wire::aiocluster::NodeDigest;
-use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, invariants};
+use tidings_core::{Address, EndpointConfig, Event, Instant, Node, NodeId, Outcome, Response, invariants};
 
 use self::connection::{Connections, Dial};
 use self::event::SimEvent;
@@ -66,6 +66,9 @@ pub struct Traffic {
     /// The size of the largest packet in bytes.
     pub max_packet_bytes: u64,
 }
+
+/// The largest datagram payload that still fits in the default size after encryption.
+const MAX_DATAGRAM_BYTES: usize = EndpointConfig::DEFAULT_DATAGRAM_BYTES - protection::KEY_DATAGRAM_OVERHEAD;
 
 /// Several [`Node`]s on separate hosts, with links between them and a virtual clock.
 ///
@@ -106,8 +109,6 @@ pub struct World {
     /// The first violation of the limit on work per packet.
     too_dear: Option<invariants::Violation>,
     max_datagram_bytes: usize,
-    detects_refusals: bool,
-    reuses_connections: bool,
     middleboxes: BTreeMap<usize, Middlebox>,
     nat_dropped_at: Option<Instant>,
     /// Whether hosts have processors and TCP; see [`World::use_realistic_hosts`].
@@ -148,9 +149,7 @@ impl World {
             news: Vec::new(),
             responses: Vec::new(),
             too_dear: None,
-            max_datagram_bytes: 0,
-            detects_refusals: false,
-            reuses_connections: false,
+            max_datagram_bytes: MAX_DATAGRAM_BYTES,
             middleboxes: BTreeMap::new(),
             nat_dropped_at: None,
             is_realistic: false,

@@ -32,7 +32,7 @@ fn crash(at_s: u64) -> Result<Report, ScenarioError> {
         every: Duration::ZERO,
         kind: FaultKind::Crash { power: false },
     };
-    let mut scenario = Scenario::default();
+    let mut scenario = Scenario::default().speaking(Dialect::Aiocluster);
     scenario.nodes = 100;
     scenario.duration = at + Duration::from_secs(12);
     scenario.checks = Checks::Off;
@@ -83,7 +83,7 @@ fn consistently_late_timers_do_not_prevent_death_detection() {
 #[test]
 fn fifty_percent_loss_causes_no_false_deaths() {
     for seed in 1..=8 {
-        let mut scenario = Scenario::default();
+        let mut scenario = Scenario::default().speaking(Dialect::Aiocluster);
         scenario.seed = seed;
         scenario.duration = Duration::from_secs(600);
         scenario.checks = Checks::Off;

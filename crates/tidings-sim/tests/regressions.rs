@@ -1,72 +1,76 @@
-//! Seeds that once found a bug, and a few more.
+//! Scenarios that once found a bug, and a few more.
 
-use std::panic::catch_unwind;
+use std::fs;
+use std::path::PathBuf;
 
 use tidings_core::Dialect;
-use tidings_sim::{Checks, Setup, run, swarm};
+use tidings_sim::swarm::{self, Kind};
+use tidings_sim::{Checks, Setup, run};
 
-/// Seeds that once failed, one per line: the seed, then the bug that it found. The optional prefixes `edition N`,
-/// and then `tidings`, select the edition of the swarm and the dialect.
+/// Seeds that once failed, one per line: the kind of scenario, the dialect, the seed, and the bug that it found.
 const REGRESSIONS: &str = include_str!("regressions.txt");
 
-/// Replays one line of [`REGRESSIONS`]. If it fails, returns why, and the command that repeats the run.
-fn replay(line: &str) -> Option<String> {
-    let (line, setup, edition): (_, fn(u64) -> Setup, _) = match line.split_at_checked("edition N ".len()) {
-        Some(("edition 2 ", line)) => (line, swarm::setup, " --edition 2"),
-        Some(("edition 3 ", line)) => (line, swarm::third_edition, " --edition 3"),
-        Some(("edition 4 ", line)) => (line, swarm::large, " --edition 4"),
-        Some(("edition 5 ", line)) => (line, swarm::recovery, " --edition 5"),
-        _ => (line, |seed| swarm::scenario(seed).into(), ""),
-    };
-    let (line, dialect, flag) = match line.strip_prefix("tidings ") {
-        Some(line) => (line, Dialect::Tidings, " --dialect tidings"),
-        None => (line, Dialect::Aiocluster, ""),
-    };
-    let (seed, what) = line.split_once(' ').expect("a seed and what it found");
-    let seed = seed.parse().expect("a number");
+/// Returns the scenario of a seed, and the command that runs it.
+fn of_seed(kind: Kind, dialect: Dialect, seed: u64) -> (Setup, String) {
+    (
+        kind.setup(seed, dialect),
+        format!("tidings-sim run --swarm-seed {seed} --kind {kind} --dialect {dialect} --trace"),
+    )
+}
 
-    let violations = catch_unwind(|| setup(seed).speaking(dialect).run().expect("a valid scenario").violations);
-    let why = violations.unwrap_or_else(|_| vec!["it panics".to_owned()]).join("; ");
-    let command = format!("tidings-sim run --swarm-seed {seed}{edition}{flag} --trace");
-    (!why.is_empty()).then(|| format!("seed {seed} fails again ({what}): {why}\n  {command}"))
+fn saved_seeds() -> impl Iterator<Item = (Setup, String)> {
+    REGRESSIONS.lines().filter(|line| !line.starts_with('#') && !line.is_empty()).map(|line| {
+        let [kind, dialect, seed, bug] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+        let dialect = toml::Value::from(dialect).try_into().expect("a dialect");
+        let (mut setup, command) = of_seed(kind.parse().expect("a kind"), dialect, seed.parse().expect("a seed"));
+        bug.clone_into(&mut setup.scenario.name);
+        (setup, command)
+    })
+}
+
+/// Returns each scenario in a folder of this crate, and the command that runs it.
+fn saved_files(folder: &str) -> Vec<(Setup, String)> {
+    let entries = fs::read_dir(PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(folder)).expect("the folder");
+    let read = |file: PathBuf| {
+        let text = fs::read_to_string(&file).expect("a text");
+        let setup = toml::from_str(&text).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+        (setup, format!("tidings-sim run --scenario {} --trace", file.display()))
+    };
+    let files: Vec<_> = entries.map(|entry| read(entry.expect("an entry").path())).collect();
+    assert!(!files.is_empty(), "{folder} is empty");
+    files
 }
 
 #[test]
 #[ignore = "takes a minute"]
 fn saved_regression_cases_still_pass() {
-    let lines: Vec<&str> = REGRESSIONS.lines().filter(|line| !line.starts_with('#') && !line.is_empty()).collect();
-    assert!(!lines.is_empty(), "the list is empty");
-
-    let failures: Vec<String> = lines.iter().copied().filter_map(replay).collect();
-    assert!(failures.is_empty(), "{} of {} seeds fail:\n{}", failures.len(), lines.len(), failures.join("\n"));
+    let failure = |(setup, command): (Setup, String)| {
+        let why = swarm::run(&setup).expect("a valid scenario").violations.join("; ");
+        (!why.is_empty()).then(|| format!("{}: {why}\n  {command}", setup.scenario.name))
+    };
+    let failures: Vec<String> = saved_seeds().chain(saved_files("tests/regressions")).filter_map(failure).collect();
+    assert!(failures.is_empty(), "{} cases fail again:\n{}", failures.len(), failures.join("\n"));
 }
 
 #[test]
-fn a_small_swarm_passes() {
-    for seed in 5_000_000..5_000_010 {
-        let report = run(&swarm::scenario(seed)).expect("a valid scenario");
-        assert_eq!(report.violations, [""; 0], "tidings-sim run --swarm-seed {seed} --trace");
-        assert!(report.rounds_to_heal.is_some());
-    }
-}
-
-#[test]
-fn small_swarm_passes_in_tidings_dialect() {
-    for seed in 5_000_000..5_000_005 {
-        let report = run(&swarm::scenario(seed).speaking(Dialect::Tidings)).expect("a valid scenario");
-        assert_eq!(report.violations, [""; 0], "tidings-sim run --swarm-seed {seed} --dialect tidings --trace");
-        assert!(report.rounds_to_heal.is_some());
+fn small_swarm_passes_in_both_dialects() {
+    for dialect in [Dialect::Tidings, Dialect::Aiocluster] {
+        for seed in 5_000_000..5_000_012 {
+            let (setup, command) = of_seed(Kind::Small, dialect, seed);
+            let report = setup.run().expect("a valid scenario");
+            assert_eq!(report.violations, [""; 0], "{command}");
+            assert!(report.rounds_to_heal.is_some(), "{command}");
+        }
     }
 }
 
 #[test]
 fn same_seed_gives_identical_runs_regardless_of_observation() {
-    for seed in 0..2 {
-        let scenario = swarm::scenario(seed);
+    for (seed, dialect) in [(0, Dialect::Aiocluster), (1, Dialect::Tidings)] {
         let hash = |checks| {
-            let mut scenario = scenario.clone();
-            scenario.checks = checks;
-            run(&scenario).expect("a valid scenario").trace_hash
+            let mut setup = Kind::Small.setup(seed, dialect);
+            setup.scenario.checks = checks;
+            setup.run().expect("a valid scenario").trace_hash
         };
         let first = hash(Checks::Sampled);
         assert_eq!(first, hash(Checks::Sampled), "seed {seed}");
@@ -87,16 +91,8 @@ fn different_seeds_give_different_runs() {
 
 #[test]
 fn all_saved_scenarios_are_valid() {
-    for folder in ["/scenarios", "/lives"] {
-        let folder = format!("{}{folder}", env!("CARGO_MANIFEST_DIR"));
-        let mut count = 0;
-        for entry in std::fs::read_dir(&folder).expect("the folder") {
-            let file = entry.expect("an entry").path();
-            let text = std::fs::read_to_string(&file).expect("a text");
-            let scenario: Setup = toml::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", file.display()));
-            scenario.validate().unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-            count += 1;
-        }
-        assert!(count > 0, "{folder} is empty");
+    let files = ["scenarios", "lives", "tests/regressions"].into_iter().flat_map(saved_files);
+    for (setup, command) in files.chain(saved_seeds()) {
+        setup.validate().unwrap_or_else(|error| panic!("{command}: {error}"));
     }
 }

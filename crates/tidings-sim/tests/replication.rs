@@ -22,8 +22,6 @@ const STEP: Duration = Duration::from_millis(10);
 fn empty(seed: u64, links: LinkConfig) -> World {
     let mut world = World::new(seed, links);
     world.use_realistic_hosts(true);
-    world.set_max_datagram_bytes(1_160);
-    world.detect_refusals(true);
     world
 }
 

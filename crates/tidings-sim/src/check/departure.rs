@@ -12,6 +12,10 @@ use crate::world::World;
 /// The time within which a member that has stopped must be live nowhere.
 const STOP_BOUND: Duration = Duration::from_secs(90);
 
+/// What each restart at a new address adds to that while nodes keep stalling. A node that never runs at the same time as
+/// the new process needs a verdict on the old one, and can afford few probes.
+const PER_STALLED_REPLACEMENT: Duration = Duration::from_secs(2);
+
 /// The time within which a member that hears nothing must be live nowhere.
 const DEAF_BOUND: Duration = Duration::from_secs(30);
 
@@ -45,14 +49,16 @@ impl Departure {
         };
 
         if self.recent(Harm::Outage, STOP_BOUND, now).next().is_none() {
-            for (id, _) in self.ended.iter().filter(|(id, at)| *at + STOP_BOUND <= now && measure.has_ended(id)) {
-                expect_gone(id, STOP_BOUND, "stopped")?;
+            let bound = self.stop_bound(now);
+            for (id, _) in self.ended.iter().filter(|(id, at)| *at + bound <= now && measure.has_ended(id)) {
+                expect_gone(id, bound, "stopped")?;
             }
         }
 
-        let mut others =
-            self.recent(Harm::Outage, STOP_BOUND, now).chain(self.recent(Harm::Hindrance, STOP_BOUND, now));
-        if others.next().is_none() {
+        if [Harm::Outage, Harm::Stalls, Harm::Hindrance]
+            .iter()
+            .all(|harm| self.recent(*harm, STOP_BOUND, now).next().is_none())
+        {
             let deaf = self.recent(Harm::Deafness, Duration::ZERO, now);
             let overdue = deaf.filter(|trouble| *trouble.period.start() + DEAF_BOUND <= now);
             for node in overdue.flat_map(|trouble| &trouble.who).filter_map(|index| world.node(*index)) {
@@ -60,6 +66,16 @@ impl Departure {
             }
         }
         Ok(())
+    }
+
+    /// Returns the time within which a member that has stopped must be live nowhere.
+    fn stop_bound(&self, now: Instant) -> Duration {
+        if self.recent(Harm::Stalls, STOP_BOUND, now).next().is_none() {
+            return STOP_BOUND;
+        }
+        let replacements = self.troubles.iter().filter(|it| it.harm == Harm::Replacement && *it.period.start() <= now);
+        let count: usize = replacements.map(|trouble| trouble.who.len()).sum();
+        STOP_BOUND + PER_STALLED_REPLACEMENT * u32::try_from(count).unwrap_or(u32::MAX)
     }
 
     fn recent(&self, harm: Harm, span: Duration, now: Instant) -> impl Iterator<Item = &Trouble> {

@@ -18,7 +18,11 @@ const MOST_LOSS: f64 = 0.3;
 pub(crate) enum Harm {
     /// Processes stop, and may restart.
     Stop,
-    /// Nodes can still find the dead: they stall briefly, lose some packets, or their clocks step back.
+    /// Processes restart at new addresses.
+    Replacement,
+    /// Nodes stall briefly, again and again. They can still find the dead.
+    Stalls,
+    /// Nodes can still find the dead: they stall once, lose some packets, or their clocks step back.
     Hindrance,
     /// Nodes receive nothing.
     Deafness,
@@ -44,7 +48,7 @@ impl Trouble {
             FaultKind::Pause { duration }
                 if duration <= LONGEST_STALL && (is_once || fault.every >= duration * 3 / 2) =>
             {
-                (Harm::Hindrance, duration)
+                (if is_once { Harm::Hindrance } else { Harm::Stalls }, duration)
             }
             FaultKind::Loss { loss, duration } if loss <= MOST_LOSS => (Harm::Hindrance, duration),
             FaultKind::Deaf { duration } if is_once && fault.stagger.is_zero() => (Harm::Deafness, duration),
@@ -66,7 +70,7 @@ impl Trouble {
         let (harm, duration) = match fault.kind {
             HostFaultKind::Reject { duration } => (Harm::Outage, duration),
             HostFaultKind::ClockBack { .. } => (Harm::Hindrance, Duration::ZERO),
-            HostFaultKind::Replace { down } => (Harm::Stop, down),
+            HostFaultKind::Replace { down } => (Harm::Replacement, down),
         };
         let at = Instant::ZERO + fault.at;
         Trouble { harm, who: who.to_vec(), period: at..=at + duration }

@@ -10,20 +10,16 @@ use crate::scenario::hosts::Hosts;
 use crate::world::World;
 use crate::world::host::Middlebox;
 
-/// The largest datagram payload that still fits in 1,200 bytes after encryption.
-pub(crate) const MAX_DATAGRAM_BYTES: usize = 1_160;
-
 /// Configures the world's hosts and datagrams. With ideal hosts, one seed in four gets links that drop datagrams.
 pub(super) fn equip(world: &mut World, scenario: &Scenario, hosts: Option<&Hosts>) {
-    if !scenario.tls && hosts.is_none_or(|hosts| hosts.datagrams) {
-        world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
+    if scenario.tls || hosts.is_some_and(|hosts| !hosts.datagrams) {
+        world.set_max_datagram_bytes(0);
     }
     if let Some(hosts) = hosts {
         world.use_realistic_hosts(hosts.key);
         world.network().drop_datagrams(hosts.tcp_only_links, scenario.seed);
         world.network().delay_datagrams(hosts.late_datagrams, LATE_BY);
         misdirect(world, scenario, hosts.misdirected_hosts);
-        world.reuse_connections(hosts.reuse_connections);
         place_middleboxes(world, scenario, hosts);
     } else if scenario.seed % 4 == 3 {
         let share = [0.1, 0.5, 1.0][usize::try_from(scenario.seed / 4 % 3).unwrap_or(0)];

@@ -120,7 +120,7 @@ impl Simulation<'_> {
         let (index, generation) = (self.world.len(), self.generation(generation, first.generation_id()));
         let tls_name = first.tls_name().map(str::to_string);
         let id = NodeId::with_tls_name(first.name(), generation, address(index), tls_name);
-        let mut config = self.scenario.config(index, generation);
+        let mut config = self.config(index, generation);
         config.node_id = id.clone();
         self.checker.history.doubt(id.name());
         self.begin(index, &id, None);

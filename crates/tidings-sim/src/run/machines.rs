@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidings_core::{Address, CertificateNames, Instant, Lifetime, Node, NodeId, PeerIdentity};
+use tidings_core::{Address, CertificateNames, Config, Instant, Lifetime, Node, NodeId, PeerIdentity};
 
 use super::Simulation;
 use crate::check::Violation;
@@ -18,12 +18,21 @@ const FIRST_NEW_PLACE: usize = 1 << 20;
 const WALL_CLOCK: u64 = 1_750_000_000_000_000_000;
 
 impl Simulation<'_> {
+    /// Returns the config of a node on this run's hosts.
+    pub(super) fn config(&self, index: usize, generation: u64) -> Config {
+        let mut config = self.scenario.config(index, generation);
+        if let Some(hosts) = self.hosts {
+            config.reuse_connections = hosts.reuse_connections;
+        }
+        config
+    }
+
     pub(super) fn wall_clock(&self) -> u64 {
         WALL_CLOCK + self.world.now().as_nanos()
     }
 
     pub(super) fn boot(&mut self, index: usize) -> Result<(), Violation> {
-        let config = self.scenario.config(index, self.wall_clock());
+        let config = self.config(index, self.wall_clock());
         let id = config.node_id.clone();
         self.begin(index, &id, None);
         // The config was validated with the scenario.

@@ -18,7 +18,6 @@ use crate::scenario::{Scenario, ScenarioError};
 /// let setup: tidings_sim::Setup = toml::from_str(r#"
 ///     nodes = 5
 ///     for = "30s"
-///     protocol = { dialect = "tidings" }
 ///     [hosts]
 ///     key = true
 ///     [[hosts.quota]]
@@ -118,7 +117,7 @@ mod tests {
 
     #[test]
     fn setup_without_hosts_serializes_like_its_scenario() {
-        let scenario = crate::swarm::scenario(390);
+        let scenario = crate::swarm::Kind::Small.setup(390, Dialect::Aiocluster).scenario;
         assert_eq!(toml::to_string(&Setup::from(scenario.clone())), toml::to_string(&scenario));
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::host_fault::HostFault;
-use super::{Scenario, ScenarioError, check_rate};
+use super::{Scenario, ScenarioError, check_rate, default_config};
 use crate::net::uplink::Uplink;
 use crate::text::{Who, duration, optional_duration};
 
@@ -28,8 +28,8 @@ pub struct Hosts {
     pub misdirected_hosts: f64,
     /// The probability that a datagram takes between a second and two minutes longer, 0 to 1.
     pub late_datagrams: f64,
-    /// Whether nodes run many exchanges on one connection where datagrams do not carry them. By default, each
-    /// has its own.
+    /// Whether nodes run many exchanges on one connection where datagrams do not carry them. By default, they
+    /// do, as deployed nodes do.
     pub reuse_connections: bool,
     /// The fraction of hosts behind a proxy that closes idle connections, 0 to 1. Healing does not end this.
     pub proxied_hosts: f64,
@@ -103,7 +103,7 @@ impl Default for Hosts {
             tcp_only_links: 0.0,
             misdirected_hosts: 0.0,
             late_datagrams: 0.0,
-            reuse_connections: false,
+            reuse_connections: default_config().reuse_connections,
             proxied_hosts: 0.0,
             nat_hosts: 0.0,
             idle_timeout: Duration::from_secs(60),

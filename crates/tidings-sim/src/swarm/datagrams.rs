@@ -1,4 +1,4 @@
-//! Adds misdirected and late datagrams, for the third edition of the swarm.
+//! Adds misdirected and late datagrams.
 
 use crate::random::Random;
 use crate::run::setup::Setup;

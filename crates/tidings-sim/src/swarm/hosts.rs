@@ -79,7 +79,7 @@ pub(super) fn simpler(hosts: &Hosts) -> Vec<Option<Hosts>> {
     all.push(Some(Hosts { tcp_only_links: 0.0, ..hosts.clone() }));
     all.push(Some(Hosts { misdirected_hosts: 0.0, ..hosts.clone() }));
     all.push(Some(Hosts { late_datagrams: 0.0, ..hosts.clone() }));
-    all.push(Some(Hosts { reuse_connections: false, ..hosts.clone() }));
+    all.push(Some(Hosts { reuse_connections: true, ..hosts.clone() }));
     all.push(Some(Hosts { proxied_hosts: 0.0, ..hosts.clone() }));
     all.push(Some(Hosts { nat_hosts: 0.0, ..hosts.clone() }));
     all

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tidings_core::Dialect;
-
 use super::{count, once};
 use crate::net::{Latency, LinkConfig};
 use crate::random::Random;
@@ -52,7 +50,7 @@ pub(super) fn setup(seed: u64) -> Setup {
     }
 
     let tls = random.chance(0.25);
-    let mut hosts = Hosts { key: !tls, reuse_connections: true, ..Hosts::default() };
+    let mut hosts = Hosts { key: !tls, ..Hosts::default() };
     if random.chance(0.5) {
         let who = match &faults[0].who {
             Who::Nodes(cut_off) if cut_off.len() * 3 < nodes && random.chance(0.5) => cut_off.clone(),
@@ -88,7 +86,7 @@ pub(super) fn setup(seed: u64) -> Setup {
         faults,
         ..Scenario::default()
     };
-    Setup { scenario: scenario.speaking(Dialect::Tidings), hosts: Some(hosts) }
+    Setup { scenario, hosts: Some(hosts) }
 }
 
 /// Returns a cut between `cut_off` and the other nodes, in one direction or both, and the time of its last end.

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tidings_core::Dialect;
-
 use super::{count, once};
 use crate::net::uplink::Uplink;
 use crate::net::{Latency, LinkConfig};
@@ -29,7 +27,7 @@ pub(super) fn setup(seed: u64) -> Setup {
     let sizes: &[(u64, u64)] = if seed % 10 == 9 { &[(60, 200)] } else { &[(2, 4), (5, 12), (13, 30), (20, 60)] };
     let nodes = count(&mut random, sizes);
     let tls = random.chance(0.2);
-    let hosts = Hosts { key: !tls, reuse_connections: true, ..Hosts::default() };
+    let hosts = Hosts { key: !tls, ..Hosts::default() };
     let mut draw = Draw { random, nodes, faults: Vec::new(), hosts };
 
     let kinds = [Draw::thin_link, Draw::stalls, Draw::deafness, Draw::cut, Draw::loss, Draw::clock, Draw::replacement];
@@ -54,7 +52,7 @@ pub(super) fn setup(seed: u64) -> Setup {
         faults: draw.faults,
         ..Scenario::default()
     };
-    Setup { scenario: scenario.speaking(Dialect::Tidings), hosts: Some(draw.hosts) }
+    Setup { scenario, hosts: Some(draw.hosts) }
 }
 
 /// The faults that have been drawn so far. Each method that adds one at a given time returns its length.

@@ -1,4 +1,4 @@
-//! Adds heavy writes and large states, for the third edition of the swarm.
+//! Adds heavy writes and large states.
 
 use std::time::Duration;
 

@@ -31,10 +31,8 @@ pub(crate) struct Post {
 }
 
 impl World {
-    /// Lets nodes that are added from now on send datagrams of up to `max_bytes`, or none if that is 0. By default, none.
-    ///
-    /// Nodes in [`Dialect::Tidings`](tidings_core::Dialect) then hardly need connections. Hosts with a certificate send no
-    /// datagrams.
+    /// Lets nodes that start from now on send datagrams of up to `max_bytes`, or none if that is 0. By default, they send
+    /// as much as a deployed node with an encryption key. Hosts with a certificate send no datagrams.
     pub fn set_max_datagram_bytes(&mut self, max_bytes: usize) {
         self.max_datagram_bytes = max_bytes;
     }

@@ -137,7 +137,9 @@ impl World {
         let mut at = self.hosts[to].passes(at);
         // A reused connection must deliver packets in order and without duplicates, as the next exchange relies on
         // that.
-        if self.reuses_connections {
+        let sender = self.hosts[from].node().zip(connection.end(side).exchange);
+        let is_reusable = connection.is_reused || sender.is_some_and(|(node, exchange)| node.is_reusable(exchange));
+        if is_reusable {
             at = at.max(connection.end(side).sent_until);
         }
         connection.end_mut(side).sent_until = at;
@@ -157,7 +159,7 @@ impl World {
             // TLS rules out a replay: only the sender itself can show its certificate on a new connection.
             let is_replayable = is_recent && self.hosts[from].identity == PeerIdentity::Plaintext;
             let copy = if is_syn && self.random.chance(0.5) && is_replayable { Copy::Anew } else { Copy::Again };
-            if copy == Copy::Anew || !self.reuses_connections {
+            if copy == Copy::Anew || !is_reusable {
                 self.queue.push(again, arrival(copy));
             }
         }

@@ -47,10 +47,7 @@ impl World {
     }
 
     /// Creates the node for the host `index`, which need not exist yet.
-    fn new_node(&mut self, mut config: Config, index: usize) -> Result<Node, ConfigError> {
-        config.detect_refusals = self.detects_refusals;
-        config.reuse_connections = self.reuses_connections;
-        config.detect_lateness = self.is_realistic;
+    fn new_node(&mut self, config: Config, index: usize) -> Result<Node, ConfigError> {
         Node::new(config, self.carriers(index), Instant::ZERO, self.random.seed())
     }
 

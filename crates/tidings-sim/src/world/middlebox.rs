@@ -11,12 +11,6 @@ use super::host::Middlebox;
 use crate::net::Side;
 
 impl World {
-    /// Calls [`Node::reuse_connections`](tidings_core::Node::reuse_connections) on nodes that start from now on. By default,
-    /// it is off.
-    pub fn reuse_connections(&mut self, is_on: bool) {
-        self.reuses_connections = is_on;
-    }
-
     /// Puts a proxy or a NAT in front of a host, or removes it. It handles connections of both directions, and no datagrams.
     #[doc(hidden)]
     pub fn set_middlebox(&mut self, index: usize, middlebox: Option<Middlebox>) {

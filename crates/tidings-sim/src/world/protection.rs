@@ -25,8 +25,11 @@ pub(super) struct Framing {
     pub(super) goodbye: usize,
 }
 
+/// The nonce and the tag of an encrypted datagram.
+pub(super) const KEY_DATAGRAM_OVERHEAD: usize = 40;
+
 const PLAIN: Framing = Framing { datagram: 28, packet: 4, goodbye: 0 };
-const KEY: Framing = Framing { datagram: PLAIN.datagram + 40, packet: PLAIN.packet + 18, ..PLAIN };
+const KEY: Framing = Framing { datagram: PLAIN.datagram + KEY_DATAGRAM_OVERHEAD, packet: PLAIN.packet + 18, ..PLAIN };
 const TLS: Framing = Framing { packet: PLAIN.packet + 22, goodbye: 24, ..PLAIN };
 
 impl World {
@@ -54,7 +57,7 @@ impl World {
             (true, false) => Handshake::Key,
             (true, true) => Handshake::Tls,
         };
-        Carriers { handshake, max_datagram_bytes: self.max_datagram_bytes }
+        Carriers { handshake, max_datagram_bytes: if self.has_tls(host) { 0 } else { self.max_datagram_bytes } }
     }
 
     /// Informs a host's node that it has got or lost a certificate.
@@ -62,6 +65,7 @@ impl World {
         let (now, carriers) = (self.local_now(host), self.carriers(host));
         if let Some(node) = self.hosts[host].node_mut() {
             node.set_handshake(now, carriers.handshake);
+            node.set_max_datagram_bytes(now, carriers.max_datagram_bytes);
         }
     }
 

@@ -6,12 +6,6 @@ use super::host::Refuser;
 use crate::net::Side;
 
 impl World {
-    /// Calls [`Node::detect_refusals`](tidings_core::Node::detect_refusals) on nodes that start from now on. By default, it
-    /// is off.
-    pub fn detect_refusals(&mut self, is_on: bool) {
-        self.detects_refusals = is_on;
-    }
-
     /// Sets or removes an obstacle that blocks new connections to a host. The host can still dial others.
     #[doc(hidden)]
     pub fn set_refuser(&mut self, index: usize, refuser: Option<Refuser>) {

@@ -39,7 +39,6 @@ impl Pair {
     fn new(has_key: bool) -> Pair {
         let mut world = World::new(1, LinkConfig { latency: "1ms".parse().unwrap(), ..LinkConfig::default() });
         world.use_realistic_hosts(has_key);
-        world.set_max_datagram_bytes(1_160);
         for index in 0..2 {
             world.add(Config::new(NodeId::new(format!("node{index}"), 1, address(index)))).unwrap();
         }

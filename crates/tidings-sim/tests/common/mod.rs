@@ -241,7 +241,6 @@ pub(crate) fn realistic_cluster(seed: u64, nodes: usize) -> World {
 
 /// Like [`realistic_cluster`], in an empty `world`.
 pub(crate) fn realistic_cluster_in(mut world: World, nodes: usize) -> World {
-    world.set_max_datagram_bytes(1_160);
     world.use_realistic_hosts(true);
     for index in 0..nodes {
         let mut config = Config::new(id(index, 1));

@@ -1,4 +1,4 @@
-//! What a cut costs the members of a large cluster. The swarm's fourth edition checks the guarantees themselves.
+//! What a cut costs the members of a large cluster. The large swarm checks the guarantees themselves.
 
 use std::time::Duration;
 

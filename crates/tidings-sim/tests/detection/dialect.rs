@@ -10,7 +10,6 @@ fn scenario(nodes: usize, secs: u64) -> Scenario {
     let mut scenario = Scenario::default();
     scenario.nodes = nodes;
     scenario.duration = Duration::from_secs(secs);
-    scenario.protocol.dialect = Dialect::Tidings;
     scenario
 }
 

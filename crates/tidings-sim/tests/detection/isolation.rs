@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use crate::common::*;
-use tidings_core::{Dialect, EventKind};
-use tidings_sim::{LinkConfig, World};
+use crate::common::{certificate, pass};
+use tidings_core::{Config, Dialect, EventKind, NodeId};
+use tidings_sim::{LinkConfig, World, address};
 
 /// Takes the `Isolated` and `Reconnected` events since the last call, each with the index of its node.
 fn told(world: &mut World) -> Vec<(usize, EventKind)> {
@@ -42,6 +43,39 @@ fn minority_side_of_a_partition_reports_isolation() {
         }
         reconnected.sort_unstable();
         assert_eq!((reconnected, share(&world, 0)), (vec![0, 1], 1.0), "{dialect:?}");
+    }
+}
+
+/// With TLS, the handshakes with the stalled members hang, which throttles the others. Fails without `plain-silence`.
+#[test]
+fn throttled_nodes_report_a_cut_within_15_seconds() {
+    for (nodes, cut_off) in [(9, 2), (20, 4), (30, 7), (100, 5)] {
+        let mut world = World::new(1, LinkConfig::default());
+        world.use_realistic_hosts(false);
+        for index in 0..nodes {
+            let name = format!("node{index}");
+            let mut config = Config::new(NodeId::with_tls_name(&*name, 1, address(index), Some(name.clone())));
+            config.seeds = vec![address(0)];
+            world.add(config).expect("a valid config");
+            world.set_identity(index, certificate(&name));
+        }
+        pass(&mut world, Duration::from_secs(45));
+
+        let stalled = nodes - (nodes / 5).max(2)..nodes;
+        stalled.clone().for_each(|index| world.pause(index));
+        pass(&mut world, Duration::from_secs(3));
+        stalled.for_each(|index| world.resume(index));
+        pass(&mut world, Duration::from_secs(3));
+
+        let side: Vec<usize> = (1..=cut_off).collect();
+        let is_throttled = |index: &usize| world.node(*index).and_then(|it| it.throttled_since(world.now())).is_some();
+        assert!(side.iter().any(is_throttled), "{nodes} nodes");
+        world.network().separate(&side, 1);
+        pass(&mut world, Duration::from_secs(15));
+
+        let mut isolated: Vec<usize> = told(&mut world).iter().map(|(index, _)| *index).collect();
+        isolated.sort_unstable();
+        assert_eq!(isolated, side, "{nodes} nodes");
     }
 }
 

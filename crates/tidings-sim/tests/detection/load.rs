@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::common;
 use tidings_core::Dialect;
-use tidings_sim::{Checks, Crash, FalseDeaths, HostReport, Setup, Usage, swarm};
+use tidings_sim::{Checks, Crash, FalseDeaths, HostReport, Setup, Usage};
 
 const SEEDS: [u64; 3] = [1, 2, 3];
 
@@ -102,19 +102,6 @@ fn vanished_host_is_detected_promptly_under_30_percent_loss() {
         assert_eq!(false_deaths, FalseDeaths::default(), "seed {seed}");
         let known_after = crashes[0].known_after_s.map(Duration::from_secs_f64);
         assert!(known_after.is_some_and(|after| after <= Duration::from_millis(6_500)), "seed {seed}: {known_after:?}");
-    }
-}
-
-#[test]
-fn a_small_swarm_passes_on_realistic_hosts() {
-    for dialect in [Dialect::Tidings, Dialect::Aiocluster] {
-        for seed in 5_000_000..5_000_005 {
-            let report = swarm::setup(seed).speaking(dialect).run().expect("a valid scenario");
-            assert_eq!(
-                report.violations, [""; 0],
-                "tidings-sim run --swarm-seed {seed} --edition 2 --dialect {dialect}"
-            );
-        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The dead go, and storms end. The swarm's fifth edition checks the guarantees; these tests hold single faults to
+//! The dead go, and storms end. The recovery swarm checks the guarantees; these tests hold single faults to
 //! tighter bounds, and print their figures.
 
 #![allow(clippy::print_stdout, reason = "README.md has the figures")]
@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tidings_core::EventKind;
-use tidings_sim::{Report, Sample, Workload, World};
+use tidings_sim::{Report, Sample, Setup, Workload, World};
 
 use crate::common::{agree, formed, id, live, obituaries, realistic_cluster, run_formed, secs, set, time_until, value};
 
@@ -274,5 +274,16 @@ fn lossy_zone_delays_no_write_broadcast_or_verdict_beyond_its_bound() {
             kind => matches!(kind, EventKind::Isolated { .. }),
         };
         assert!(!is_wrong, "node {observer}: {}", event.kind);
+    }
+}
+
+/// The stalls outlast the bound of 178 s, which the run checks.
+#[test]
+#[ignore = "takes ten seconds"]
+fn each_restart_at_a_new_address_delays_the_dead_by_at_most_two_seconds_under_stalls() {
+    let mut setup: Setup = toml::from_str(include_str!("../../scenarios/replaced-in-stalls.toml")).expect("a scenario");
+    for seed in 1..=3 {
+        setup.scenario.seed = seed;
+        assert_eq!(setup.run().expect("a valid scenario").violations, [""; 0], "seed {seed}");
     }
 }

@@ -19,11 +19,10 @@ fn settled(seed: u64, nodes: usize, loss: f64) -> World {
 fn settled_with(seed: u64, nodes: usize, loss: f64, change: impl Fn(usize, &mut World, &mut Config)) -> World {
     let mut world = World::new(seed, with_loss(loss));
     // One seed in four uses only connections, as with TLS.
-    world.set_max_datagram_bytes(if seed % 4 == 3 { 0 } else { 1_160 });
-    settle(world, nodes, secs(60) + Duration::from_millis(seed * 137 % 1_000), |index, world, config| {
-        world.detect_refusals(true);
-        change(index, world, config);
-    })
+    if seed % 4 == 3 {
+        world.set_max_datagram_bytes(0);
+    }
+    settle(world, nodes, secs(60) + Duration::from_millis(seed * 137 % 1_000), change)
 }
 
 /// Runs for `seconds`, and returns each event with the elapsed seconds and the index of its node.
@@ -61,7 +60,7 @@ fn killed_process_is_declared_dead_by_refusal_within_two_seconds() {
 fn detection_takes_the_usual_time_without_refusal_evidence() {
     for (end, is_on) in [(World::pause as fn(&mut World, usize), true), (World::power_off, true), (World::crash, false)]
     {
-        let mut world = settled_with(1, 10, 0.0, |_, world, _| world.detect_refusals(is_on));
+        let mut world = settled_with(1, 10, 0.0, |_, _, config| config.detect_refusals = is_on);
         end(&mut world, VICTIM);
         let told = told(&mut world, 7.0);
         let died = times(&told, "member-dead");

@@ -56,10 +56,10 @@ impl Attack {
 
     fn form(&self) -> World {
         let mut world = World::new(self.seed, LinkConfig::default());
-        world.set_max_datagram_bytes(if self.has_datagrams { 1_160 } else { 0 });
+        if !self.has_datagrams {
+            world.set_max_datagram_bytes(0);
+        }
         world.use_realistic_hosts(true);
-        world.detect_refusals(true);
-        world.reuse_connections(true);
         for index in 0..self.nodes {
             let mut config = config(index, 1);
             config.dialect = Some(Dialect::Tidings);

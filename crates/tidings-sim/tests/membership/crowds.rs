@@ -11,7 +11,7 @@ use crate::common::with_loss;
 /// keeps the run going after a false alarm, so that all alarms are counted.
 #[test]
 fn partial_digests_cause_no_false_deaths() {
-    let mut scenario = Scenario::default();
+    let mut scenario = Scenario::default().speaking(Dialect::Aiocluster);
     scenario.nodes = 60;
     scenario.duration = Duration::from_secs(60);
     scenario.checks = Checks::Off;

@@ -46,9 +46,6 @@ impl Fleet {
         links.latency.min = Duration::from_micros(100);
         links.latency.max = Duration::from_millis(2);
         let mut world = World::new(0, links);
-        world.set_max_datagram_bytes(1_160);
-        world.detect_refusals(true);
-        world.reuse_connections(true);
         world.use_realistic_hosts(true);
         let mut fleet = Fleet { world, started: Vec::new(), delays: Vec::new(), joins_without_keys: 0 };
         for _ in 0..nodes {

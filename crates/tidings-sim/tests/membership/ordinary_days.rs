@@ -15,9 +15,7 @@ use crate::common::{
 const SECOND: Duration = Duration::from_secs(1);
 
 fn quiet_cluster(seed: u64, nodes: usize, link: LinkConfig) -> World {
-    let mut world = World::new(seed, link);
-    world.detect_refusals(true);
-    let mut world = realistic_cluster_in(world, nodes);
+    let mut world = realistic_cluster_in(World::new(seed, link), nodes);
     world.run_until(secs(25));
     world.take_events();
     world

@@ -2,9 +2,6 @@
 
 use std::process::Command;
 
-const EXPERIMENT: &str =
-    "thresholds = [3]\ncandidate = [{ name = 'a' }]\ncluster = [{ nodes = 4, seeds = 1, for = '1s' }]";
-
 /// Runs a command whose last argument is a file with `text`. Returns its error if it has refused the file.
 fn refusal(words: &[&str], text: &str) -> Option<String> {
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
@@ -26,12 +23,22 @@ fn fault(fields: &str) -> String {
 
 #[test]
 fn file_has_at_most_one_mebibyte() {
-    for (words, text) in [(["run", "--scenario"], "for = '1s'"), (["frontier", "--experiment"], EXPERIMENT)] {
-        let padded = |bytes: usize| format!("{text}\n#{}", "-".repeat(bytes - text.len() - 2));
-        assert_eq!(refusal(&words, &padded(1 << 20)), None);
-        for bytes in [(1 << 20) + 1, 17 << 20] {
-            assert!(refusal(&words, &padded(bytes)).unwrap().contains("limit of 1 MiB"));
+    let (words, text) = (["run", "--scenario"], "for = '1s'");
+    let padded = |bytes: usize| format!("{text}\n#{}", "-".repeat(bytes - text.len() - 2));
+    assert_eq!(refusal(&words, &padded(1 << 20)), None);
+    for bytes in [(1 << 20) + 1, 17 << 20] {
+        assert!(refusal(&words, &padded(bytes)).unwrap().contains("limit of 1 MiB"));
+    }
+}
+
+#[test]
+fn empty_scenario_is_refused() {
+    for command in ["run", "life"] {
+        for text in ["", "\n", "# nodes = 3\n"] {
+            let error = refusal(&[command, "--scenario"], text).unwrap_or_default();
+            assert!(error.contains("the scenario is empty"), "{command}, {text:?}: {error}");
         }
+        assert_eq!(refusal(&[command, "--scenario"], "nodes = 1"), None);
     }
 }
 
@@ -64,23 +71,10 @@ fn value_beyond_its_limit_is_named() {
 fn longest_times_and_lowest_rates_run() {
     for settings in [
         "link = { latency = '876600h tail 1', reorder = 1.0 }".to_owned(),
-        "protocol.dialect = 'tidings'\nworkload = { writes_per_s = 1e-9, messages_per_s = 1e-9 }".to_owned(),
+        "workload = { writes_per_s = 1e-9, messages_per_s = 1e-9 }".to_owned(),
         fault("kind = 'pause', for = '876600h', stagger = '876600h', times = 1000, every = '876600h'"),
         fault("kind = 'clock-jump', by = '876600h'"),
     ] {
         assert_eq!(run(&settings), None, "{settings}");
-    }
-}
-
-#[test]
-fn experiment_beyond_a_limit_is_refused() {
-    for (usual, extreme, named) in [
-        ("nodes = 4", "nodes = 9999999999999", "nodes is 9999999999999"),
-        ("seeds = 1", "seeds = 99999999999999", "99999999999999 seeds"),
-        ("name = 'a'", "name = 'a', protocol.max_payload_size = []", "a: protocol.max_payload_size is []"),
-        ("[3]", &format!("{:?}", [3; 10_000]), "10001 pairs"),
-    ] {
-        let error = refusal(&["frontier", "--experiment"], &EXPERIMENT.replace(usual, extreme)).unwrap_or_default();
-        assert!(error.contains(named), "{named}: {error}");
     }
 }

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod conformance;
+mod defaults;
 #[cfg(feature = "cli")]
 mod limits;
 mod reading;

@@ -1,12 +1,14 @@
 //! The recording of a simulated node replays in isolation, with the same result.
 
+use std::path::Path;
+
 use std::time::Duration;
 
-use tidings_core::{Config, Instant, Lifetime, Node, NodeId};
+use tidings_core::{Config, Dialect, Instant, Lifetime, Node, NodeId};
 use tidings_sim::record::End;
-use tidings_sim::{RunOptions, World, address, replay, run, run_with, swarm};
+use tidings_sim::{RunOptions, World, address, replay, swarm};
 
-use crate::common::with_loss;
+use crate::common::{secs, set, settle, with_loss};
 
 /// Four nodes on a network that loses packets.
 fn cluster() -> World {
@@ -68,14 +70,15 @@ fn recorded_nodes_replay_identically_in_isolation() {
 fn recordings_of_swarm_runs_replay() {
     let mut steps = 0;
     for seed in 0..6 {
-        let scenario = swarm::scenario(seed);
+        let dialect = if seed % 2 == 0 { Dialect::Tidings } else { Dialect::Aiocluster };
+        let setup = swarm::Kind::Small.setup(seed, dialect);
         let mut options = RunOptions::default();
         options.record = Some(1);
-        let report = run_with(&scenario, options).expect("a valid scenario");
+        let report = setup.run_with(options).expect("a valid scenario");
         let recording = report.recording.expect("every scenario has a second node");
         steps += replay(&recording).unwrap_or_else(|error| panic!("seed {seed}: {error}")).steps;
         if seed == 0 {
-            let plain = run(&scenario).expect("a valid scenario");
+            let plain = setup.run().expect("a valid scenario");
             assert_eq!((plain.trace_hash, plain.recording), (report.trace_hash, None));
         }
     }
@@ -91,4 +94,48 @@ fn late_started_recording_of_an_unanswered_node_replays() {
     world.run_until(Instant::from_secs(100));
     let replayed = replay(world.recording(1).expect("a recording")).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(replayed.end, End::Complete);
+}
+
+/// Records node 1 for three seconds, while it has members in every state, and doubts about some.
+fn record_amid_faults(dialect: Dialect, has_datagrams: bool) -> Vec<u8> {
+    let mut world = World::new(1, with_loss(0.05));
+    world.use_realistic_hosts(true);
+    if !has_datagrams {
+        world.set_max_datagram_bytes(0);
+    }
+    let mut world = settle(world, 8, secs(20), |_, _, config| config.dialect = Some(dialect));
+    (0..8).for_each(|index| set(&mut world, index, "role", "web"));
+    world.run_until(secs(22));
+
+    world.leave(2);
+    world.crash(3);
+    world.delete(1, "role");
+    world.run_until(secs(40));
+    world.restart(4, 2).expect("a valid config");
+    world.power_off(5);
+    world.pause(6);
+    world.broadcast(0, b"hello");
+    world.run_until(secs(42));
+
+    world.record(1);
+    world.resume(6);
+    set(&mut world, 1, "role", "db");
+    world.run_until(secs(45));
+    world.recording(1).expect("it is recorded").to_vec()
+}
+
+/// If `SAMPLES` names a folder, this also writes the recordings there, as the samples of an unreleased format.
+#[test]
+fn recordings_that_begin_amid_faults_replay() {
+    for (name, dialect, has_datagrams) in [
+        ("aiocluster", Dialect::Aiocluster, false),
+        ("with_connections", Dialect::Tidings, false),
+        ("with_datagrams", Dialect::Tidings, true),
+    ] {
+        let recording = record_amid_faults(dialect, has_datagrams);
+        assert!(replay(&recording).unwrap_or_else(|error| panic!("{name}: {error}")).steps > 10, "{name}");
+        if let Some(folder) = std::env::var_os("SAMPLES") {
+            std::fs::write(Path::new(&folder).join(format!("{name}.tidings")), recording).expect("a writable folder");
+        }
+    }
 }

@@ -11,8 +11,7 @@ fn settled(nodes: usize, datagram_bytes: usize, detects_refusals: bool) -> World
     let mut world = World::new(1, LinkConfig::default());
     world.set_max_datagram_bytes(datagram_bytes);
     world.use_realistic_hosts(true);
-    world.detect_refusals(detects_refusals);
-    settle(world, nodes, secs(60), |_, _, _| {})
+    settle(world, nodes, secs(60), |_, _, config| config.detect_refusals = detects_refusals)
 }
 
 fn run(world: &mut World, millis: u64) {
@@ -92,7 +91,6 @@ fn mesh_refusals_look_like_a_kill_only_without_udp() {
 fn heavy_loss_without_udp_causes_no_accusations() {
     const NODES: usize = 12;
     let mut world = World::new(1, with_loss(0.5));
-    world.set_max_datagram_bytes(1_160);
     world.network().drop_datagrams(1.0, 0);
     for index in 0..NODES {
         let mut config = config(index, 1);

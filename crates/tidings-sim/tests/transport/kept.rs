@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::common::*;
-use tidings_core::{Config, Dialect, Lifetime, invariants};
+use tidings_core::{Config, Lifetime, invariants};
 use tidings_sim::internal::Middlebox;
 use tidings_sim::{Checks, HostReport, Hosts, LinkConfig, Quota, Scenario, Setup, Who, World};
 
@@ -13,17 +13,14 @@ const VICTIM: usize = 1;
 fn settled(seed: u64, nodes: usize, change: impl Fn(usize, &mut World, &mut Config)) -> World {
     let mut world = World::new(seed, LinkConfig::default());
     world.use_realistic_hosts(false);
-    world.detect_refusals(true);
-    settle(world, nodes, secs(60) + Duration::from_millis(seed * 137 % 1_000), |index, world, config| {
-        world.reuse_connections(true);
-        change(index, world, config);
-    })
+    world.set_max_datagram_bytes(0);
+    settle(world, nodes, secs(60) + Duration::from_millis(seed * 137 % 1_000), change)
 }
 
 fn plain(_: usize, _: &mut World, _: &mut Config) {}
 
-fn without_reuse(_: usize, world: &mut World, _: &mut Config) {
-    world.reuse_connections(false);
+fn without_reuse(_: usize, _: &mut World, config: &mut Config) {
+    config.reuse_connections = false;
 }
 
 /// Runs for `seconds`, and returns the elapsed seconds at each event with this code.
@@ -45,9 +42,9 @@ fn forty(tls: bool, hosts: impl FnOnce(&mut Hosts)) -> Setup {
     setup.scenario.duration = Duration::from_secs(100);
     setup.scenario.workload.writes_per_s = 0.0;
     let all = setup.hosts.insert(Hosts::default());
-    (all.datagrams, all.reuse_connections) = (false, true);
+    all.datagrams = false;
     hosts(all);
-    setup.speaking(Dialect::Tidings)
+    setup
 }
 
 fn measure(setup: &Setup) -> HostReport {
@@ -175,7 +172,7 @@ fn late_tcp_packet_does_not_revive_its_sender() {
 
 #[test]
 fn nodes_with_and_without_connection_reuse_interoperate() {
-    let mut world = settled(7, 12, |index, world, _| world.reuse_connections(index % 2 == 0));
+    let mut world = settled(7, 12, |index, _, config| config.reuse_connections = index % 2 == 0);
     assert_eq!(times(&mut world, 60, "member-suspected"), [0.0; 0]);
     let reused = |index| world.node(index).expect("a running node").stats().connections_reused;
     assert!((0..12).all(|index| (reused(index) > 0) == (index % 2 == 0)));

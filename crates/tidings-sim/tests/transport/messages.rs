@@ -264,7 +264,7 @@ fn push_that_waits_for_minutes_at_a_paused_node_is_not_delivered_again() {
     for seed in 0..4 {
         let mut world = World::new(seed, LinkConfig::default());
         world.use_realistic_hosts(false);
-        world.reuse_connections(true);
+        world.set_max_datagram_bytes(0);
         let mut world = settle(world, 3, Instant::from_secs(30), |_, _, _| {});
 
         world.broadcast(0, b"once").expect("a running node").expect("a valid broadcast");

@@ -16,8 +16,6 @@ const LATE: Duration = Duration::from_millis(100);
 fn settled(seed: u64, change: impl Fn(&mut Config)) -> World {
     let mut world = World::new(seed, LinkConfig::default());
     world.use_realistic_hosts(true);
-    world.set_max_datagram_bytes(1_160);
-    world.detect_refusals(true);
     for index in 0..NODES {
         let mut config = config(index, 1);
         config.dialect = Some(Dialect::Tidings);

@@ -15,9 +15,7 @@ fn settled(seed: u64, nodes: usize, one_way: Duration) -> World {
     let mut links = LinkConfig::default();
     links.latency = latency;
     let mut world = World::new(seed, links);
-    world.set_max_datagram_bytes(1_160);
     world.use_realistic_hosts(true);
-    world.detect_refusals(true);
     let world = settle(world, nodes, secs(90), |_, _, _| {});
     assert!(agree(&world, &Vec::from_iter(0..nodes)));
     world

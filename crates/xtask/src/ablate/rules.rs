@@ -5,8 +5,8 @@ pub(super) const SOURCES: &str = "crates/tidings-core/src";
 
 /// The beginning of every scenario. Each ends with its fault, so that the time to heal counts from there.
 /// The nodes have an encryption key, unless the scenario says `tls = true`.
-pub(super) const COMMON: &str = "formed = true\nheal = true\nprotocol.dialect = 'tidings'\nworkload.keys = 1
-    link.latency = '200us..2ms'\nhosts.reuse_connections = true";
+pub(super) const COMMON: &str = "formed = true\nheal = true\nworkload.keys = 1
+    link.latency = '200us..2ms'";
 
 pub(super) struct Rule {
     pub(super) name: &'static str,
@@ -84,7 +84,7 @@ pub(super) const RULES: &[Rule] = &[
         name: "connect-at-once",
         switches: &[(
             "dialect/tidings/detector/early_verdict.rs",
-            "detects_refusals && self.pace(None).is_cpu_starved",
+            "detect_refusals && self.pace(None).is_cpu_starved",
             "&& !OFF",
         )],
         scenarios: &[STARVED_KILL, STARVED_KILLS],
@@ -148,6 +148,11 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[EDGE_DEPLOY],
     },
     Rule {
+        name: "plain-silence",
+        switches: &[("dialect/tidings/detector/congestion.rs", "if now >= self.last_sign + SIGN_INTERVAL", "&& !OFF")],
+        scenarios: &[CUT_AFTER_STALL, THIN_LINK, EDGE_DEPLOY],
+    },
+    Rule {
         name: "crowded-out",
         switches: &[("dialect/tidings/detector/outcomes.rs", "|| !self.detection.links.loses_much()", "|| OFF")],
         scenarios: &[DEPLOY_IN_CUT],
@@ -186,6 +191,12 @@ pub(super) const RULES: &[Rule] = &[
 const CUT_15: Scenario = (
     "10 of 60 are cut off for 15 s",
     "nodes = 60\nfor = '40s'\nfault = [{ kind = 'partition', at = '25s', who = '10', for = '15s' }]",
+);
+const CUT_AFTER_STALL: Scenario = (
+    "2 of 20 are cut off just after four others have stalled, with TLS",
+    "nodes = 20\nfor = '51s'\ntls = true
+    fault = [{ kind = 'pause', at = '25s', who = [16, 17, 18, 19], for = '3s' },
+             { kind = 'partition', at = '31s', who = [1, 2], for = '20s' }]",
 );
 const STARVED_RACK: Scenario = (
     "10 of 200 return from a cut while all are starved",

@@ -7,9 +7,6 @@ use tidings_sim::{Random, Scenario, Traffic, Workload, World};
 use super::{Change, GENERATION, News, System, Values, index_of_id};
 use crate::links::Deliveries;
 
-/// The largest payload that fits 1,200 bytes once encrypted, as in the simulator.
-const MAX_DATAGRAM_BYTES: usize = 1_160;
-
 #[derive(Debug)]
 pub(super) struct Tidings {
     scenario: Scenario,
@@ -20,9 +17,7 @@ pub(super) struct Tidings {
 
 impl Tidings {
     pub(super) fn new(scenario: Scenario, mut random: Random) -> Tidings {
-        let mut world = World::new(random.below(u64::MAX), scenario.link);
-        world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
-        world.detect_refusals(true);
+        let world = World::new(random.below(u64::MAX), scenario.link);
         Tidings { scenario, world, values: Values::default(), news: Vec::new() }
     }
 

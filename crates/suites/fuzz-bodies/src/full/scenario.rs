@@ -32,7 +32,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let seeds = [("swarm_0", 0), ("swarm_1", 1), ("swarm_3", 3), ("swarm_5", 5), ("swarm_6", 6), ("swarm_24", 24)];
     let text = |seed| {
         let dialect = if seed % 2 == 0 { Dialect::Tidings } else { Dialect::Aiocluster };
-        toml::to_string(&swarm::scenario(seed).speaking(dialect)).expect("a valid scenario can be written")
+        toml::to_string(&swarm::Kind::Small.setup(seed, dialect).scenario).expect("a valid scenario can be written")
     };
     seeds.into_iter().map(|(name, seed)| (name, text(seed).into_bytes())).collect()
 }

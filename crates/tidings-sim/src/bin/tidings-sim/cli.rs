@@ -9,11 +9,13 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use tidings_core::Dialect;
 use tidings_sim::internal::parse_duration;
+use tidings_sim::swarm::Kind;
 use tidings_sim::{Checks, Fault, FaultKind, Hosts, Latency, Report, RunOptions, Scenario, Setup, Share, Who};
 
 use crate::input::read;
 use crate::ordinary::OrdinaryArgs;
 use crate::say::say;
+use crate::swarm::check_dialect;
 use crate::users::UsersArgs;
 
 /// Simulate clusters of tidings nodes in virtual time, with faulty networks and reproducible randomness.
@@ -31,7 +33,7 @@ pub(crate) enum Command {
     Run(Box<RunArgs>),
     /// Run the scenarios of many seeds, and shrink the first one that fails.
     Swarm(SwarmArgs),
-    /// Run the scenarios of fresh random seeds in both dialects, and shrink each one that fails.
+    /// Run the scenarios of fresh random seeds in each dialect, and shrink each one that fails.
     Search(SearchArgs),
     /// Check the documented guarantees with random programs, deploys and faults, on the real driver.
     Users(UsersArgs),
@@ -39,8 +41,6 @@ pub(crate) enum Command {
     Ordinary(OrdinaryArgs),
     /// Run clusters for a long time, and show their size and traffic day by day.
     Life(LifeArgs),
-    /// Compare settings of the failure detector: speed of detection against false alarms.
-    Frontier(FrontierArgs),
     /// Run all scenarios in a folder, and write a report with tables and plots.
     Report(ReportArgs),
     /// Replay the recording of a node, and compare its outputs with the recorded ones.
@@ -60,9 +60,9 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "SEED", conflicts_with = "scenario")]
     pub(crate) swarm_seed: Option<u64>,
 
-    /// Edition of the swarm that --swarm-seed is from.
-    #[arg(long, default_value = "1", requires = "swarm_seed")]
-    pub(crate) edition: Edition,
+    /// Kind of scenario that --swarm-seed describes.
+    #[arg(long, value_name = "small|large|recovery", default_value_t, requires = "swarm_seed")]
+    pub(crate) kind: Kind,
 
     /// Run on realistic hosts, with processor time and TCP's retransmissions, using this transport.
     #[arg(long, value_name = "TRANSPORT")]
@@ -108,8 +108,7 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "TIME", default_value = "60s", requires = "crash", value_parser = parse_duration)]
     pub(crate) crash_at: Duration,
 
-    /// Dialect of the nodes. The default is tidings, but a scenario file or --swarm-seed runs in its own dialect, or in
-    /// aiocluster's if it names none.
+    /// Dialect of the nodes. The default is tidings, unless the scenario file names another.
     #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect)]
     pub(crate) dialect: Option<Dialect>,
 
@@ -169,12 +168,12 @@ pub(crate) struct SwarmArgs {
     pub(crate) run_for: Option<Duration>,
 
     /// Dialect of the nodes.
-    #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect, default_value = "aiocluster")]
+    #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect, default_value = "tidings")]
     pub(crate) dialect: Dialect,
 
-    /// Edition of the swarm, which decides what a seed means.
-    #[arg(long, default_value = "1")]
-    pub(crate) edition: Edition,
+    /// Kind of scenario that a seed describes.
+    #[arg(long, value_name = "small|large|recovery", default_value_t)]
+    pub(crate) kind: Kind,
 
     /// Continue after a seed fails, without shrinking it.
     #[arg(long)]
@@ -203,9 +202,9 @@ pub(crate) struct SearchArgs {
     #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect)]
     pub(crate) dialect: Option<Dialect>,
 
-    /// Edition of the swarm, which decides what a seed means.
-    #[arg(long, default_value = "3")]
-    pub(crate) edition: Edition,
+    /// Kind of scenario that a seed describes.
+    #[arg(long, value_name = "small|large|recovery", default_value_t)]
+    pub(crate) kind: Kind,
 
     /// Folder for the shrunk scenarios of failed seeds.
     #[arg(long, value_name = "FOLDER", default_value = ".")]
@@ -233,34 +232,6 @@ pub(crate) struct LifeArgs {
     /// Print the results as a JSON array.
     #[arg(long)]
     pub(crate) json: bool,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct FrontierArgs {
-    /// The settings and clusters in TOML. By default, the experiment behind the default settings,
-    /// crates/tidings-sim/frontier.toml.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) experiment: Option<PathBuf>,
-
-    /// Maximum number of seeds per cluster.
-    #[arg(long, default_value_t = u64::MAX, hide_default_value = true)]
-    pub(crate) seeds: u64,
-
-    /// Skip clusters with more nodes.
-    #[arg(long, value_name = "NODES", default_value_t = usize::MAX, hide_default_value = true)]
-    pub(crate) max_nodes: usize,
-
-    /// Number of parallel runs. By default, the number of processors.
-    #[arg(long)]
-    pub(crate) jobs: Option<usize>,
-
-    /// Print the experiment and its results as a JSON object.
-    #[arg(long)]
-    pub(crate) json: bool,
-
-    /// Plot detection against false alarms into this SVG file.
-    #[arg(long, value_name = "FILE.svg")]
-    pub(crate) plot: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
@@ -306,41 +277,6 @@ pub(crate) struct ReplayArgs {
     /// Continue if outputs differ from the recorded ones, for example after a change of the protocol.
     #[arg(long)]
     pub(crate) keep_going: bool,
-}
-
-/// The mapping from swarm seeds to scenarios. An edition never changes, so that saved seeds stay reproducible.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Edition {
-    #[value(name = "1")]
-    IdealHosts,
-    #[value(name = "2")]
-    RealisticHosts,
-    #[value(name = "3")]
-    StrayDatagrams,
-    #[value(name = "4")]
-    LargeClusters,
-    #[value(name = "5")]
-    Recovery,
-}
-
-impl Edition {
-    pub(crate) fn setup(self, seed: u64) -> Setup {
-        match self {
-            Edition::IdealHosts => tidings_sim::swarm::scenario(seed).into(),
-            Edition::RealisticHosts => tidings_sim::swarm::setup(seed),
-            Edition::StrayDatagrams => tidings_sim::swarm::third_edition(seed),
-            Edition::LargeClusters => tidings_sim::swarm::large(seed),
-            Edition::Recovery => tidings_sim::swarm::recovery(seed),
-        }
-    }
-
-    /// Checks that the edition has scenarios in this dialect. `None` stands for both.
-    pub(crate) fn check_dialect(self, dialect: Option<Dialect>) -> Result<(), &'static str> {
-        if matches!(self, Edition::LargeClusters | Edition::Recovery) && dialect != Some(Dialect::Tidings) {
-            return Err("--edition 4 and 5 have no scenarios in aiocluster's dialect; pass --dialect tidings");
-        }
-        Ok(())
-    }
 }
 
 /// The transport between nodes. `Tcp` is `Plain` without datagrams.
@@ -441,8 +377,12 @@ pub(crate) fn stem(file: &Path) -> String {
 fn setup(args: &RunArgs) -> Result<Setup, Box<dyn Error>> {
     let mut setup = match (&args.scenario, args.swarm_seed) {
         (Some(file), _) => read(file)?,
-        (None, Some(seed)) => args.edition.setup(seed),
-        (None, None) => Setup::default().speaking(Dialect::Tidings),
+        (None, Some(seed)) => {
+            let dialect = args.dialect.unwrap_or(Dialect::Tidings);
+            check_dialect(args.kind, dialect)?;
+            args.kind.setup(seed, dialect)
+        }
+        (None, None) => Setup::default(),
     };
     if let Some(dialect) = args.dialect {
         setup = setup.speaking(dialect);
@@ -536,9 +476,10 @@ mod tests {
         let dialect_of = |flags: &str| setup(&parse(flags).unwrap()).unwrap().scenario.protocol.dialect;
         assert_eq!(dialect_of("--nodes 3"), Dialect::Tidings);
         assert_eq!(dialect_of("--dialect aiocluster"), Dialect::Aiocluster);
-        // Saved seeds and files without a dialect keep running in aiocluster's.
-        assert_eq!(dialect_of("--swarm-seed 390"), Dialect::Aiocluster);
-        for (text, dialect) in [("nodes = 3", Dialect::Aiocluster), ("protocol.dialect = 'tidings'", Dialect::Tidings)]
+        assert_eq!(dialect_of("--swarm-seed 390"), Dialect::Tidings);
+        assert_eq!(dialect_of("--swarm-seed 390 --dialect aiocluster"), Dialect::Aiocluster);
+        for (text, dialect) in
+            [("nodes = 3", Dialect::Tidings), ("protocol.dialect = 'aiocluster'", Dialect::Aiocluster)]
         {
             fs::write(&file, text).unwrap();
             // `parse` would split a path that has a space.

@@ -2,7 +2,6 @@
 
 mod cli;
 mod features;
-mod frontier;
 mod input;
 mod life;
 mod ordinary;
@@ -28,7 +27,6 @@ fn main() -> ExitCode {
         cli::Command::Users(args) => Ok(users::run(&args)),
         cli::Command::Ordinary(args) => Ok(ordinary::run(&args)),
         cli::Command::Life(args) => life::run(&args),
-        cli::Command::Frontier(args) => frontier::run(&args),
         cli::Command::Report(args) => report::run(&args),
         cli::Command::Replay(args) => replay::run(&args),
     };

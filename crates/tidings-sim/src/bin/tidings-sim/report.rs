@@ -6,7 +6,7 @@ use std::fs;
 use std::process::ExitCode;
 
 use tidings_core::Dialect;
-use tidings_sim::{Report, Scenario, Setup};
+use tidings_sim::{Report, Scenario};
 
 use crate::cli::{ReportArgs, scenarios, stem};
 use crate::input::read;
@@ -20,7 +20,7 @@ pub(crate) fn run(args: &ReportArgs) -> Result<ExitCode, Box<dyn Error>> {
     let mut is_clean = true;
     for file in &files {
         let name = stem(file);
-        let setup = read::<Setup>(file)?.speaking(args.dialect);
+        let setup = read(file)?.speaking(args.dialect);
         let scenario = &setup.scenario;
         if scenario.nodes > args.max_nodes {
             continue;

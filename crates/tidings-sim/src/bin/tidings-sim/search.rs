@@ -13,14 +13,14 @@ use crate::cli::SearchArgs;
 use crate::features::Tally;
 use crate::pool::Pool;
 use crate::say::say;
-use crate::swarm::{Outcome, check_folder, command, outcome, shrink};
+use crate::swarm::{Outcome, check_dialect, check_folder, command, outcome, shrink};
 
 /// The upper bound of the first seed: low enough to be readable, and high enough that searches rarely overlap.
 const SEEDS: u64 = 1_000_000_000_000;
 
 pub(crate) fn run(args: &SearchArgs) -> Result<ExitCode, Box<dyn Error>> {
     let from = RandomState::new().hash_one("seed") % SEEDS;
-    search(args, from, &|seed, dialect| args.edition.setup(seed).speaking(dialect))
+    search(args, from, &|seed, dialect| args.kind.setup(seed, dialect))
 }
 
 fn search(
@@ -29,8 +29,9 @@ fn search(
     setup: &(dyn Fn(u64, Dialect) -> Setup + Sync),
 ) -> Result<ExitCode, Box<dyn Error>> {
     check_folder(&args.save_to)?;
-    args.edition.check_dialect(args.dialect)?;
-    let dialects = args.dialect.map_or(vec![Dialect::Tidings, Dialect::Aiocluster], |dialect| vec![dialect]);
+    args.dialect.map_or(Ok(()), |dialect| check_dialect(args.kind, dialect))?;
+    let mut dialects = args.dialect.map_or(vec![Dialect::Tidings, Dialect::Aiocluster], |dialect| vec![dialect]);
+    dialects.retain(|dialect| args.kind.speaks(*dialect));
     let pool = Pool::new(args.seeds.saturating_mul(dialects.len() as u64), args.jobs, args.run_for);
     // Silence panics: the violation already contains the panic message.
     panic::set_hook(Box::new(|_| ()));
@@ -50,7 +51,7 @@ fn search(
         tally.add(&setup, failure.is_some());
         let Some(why) = failure else { return ControlFlow::Continue(()) };
         pool.bar.suspend(|| {
-            say!("{}: {why}\n  {}", scenario.name, command(seed, args.edition, dialect));
+            say!("{}: {why}\n  {}", scenario.name, command(seed, args.kind, dialect));
             let file = args.save_to.join(format!("swarm-{seed}-{dialect}.toml"));
             saved = smallest.map_or(Ok(()), |smallest| smallest.save(&file));
         });
@@ -66,10 +67,10 @@ mod tests {
     use std::fs;
     use std::time::Duration;
 
+    use tidings_sim::swarm::Kind;
     use tidings_sim::{Fault, FaultKind, Scenario, Who};
 
     use super::*;
-    use crate::cli::Edition;
 
     #[test]
     fn each_failure_is_shrunk_and_saved() {
@@ -80,7 +81,7 @@ mod tests {
             jobs: Some(1),
             run_for: None,
             dialect: Some(Dialect::Aiocluster),
-            edition: Edition::IdealHosts,
+            kind: Kind::Small,
             save_to: folder.clone(),
         };
         let fault = |who, kind| {

@@ -9,10 +9,11 @@ use std::time::Instant;
 
 use tidings_core::Dialect;
 use tidings_driver::internal::command_line;
-use tidings_sim::{Report, Setup, swarm};
+use tidings_sim::swarm::{self, Kind};
+use tidings_sim::{Report, Setup};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::cli::{Edition, SwarmArgs, write};
+use crate::cli::{SwarmArgs, write};
 use crate::pool::Pool;
 use crate::say::say;
 
@@ -21,8 +22,8 @@ const SHRINK_RUNS: usize = 400;
 
 pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     check_folder(&args.save_to)?;
-    args.edition.check_dialect(Some(args.dialect))?;
-    let setup = |seed| args.edition.setup(seed).speaking(args.dialect);
+    check_dialect(args.kind, args.dialect)?;
+    let setup = |seed| args.kind.setup(seed, args.dialect);
     let pool = Pool::new(args.seeds, args.jobs, args.run_for);
     let began = Instant::now();
     let (mut runs, mut virtual_s, mut failed) = (0, 0.0, Vec::new());
@@ -55,7 +56,7 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     );
     say!("trace {trace_hash:016x}");
     for (seed, why) in &failed {
-        say!("seed {seed}: {why}\n  {}", command(*seed, args.edition, args.dialect));
+        say!("seed {seed}: {why}\n  {}", command(*seed, args.kind, args.dialect));
     }
     if let (Some((seed, _)), false) = (failed.first(), args.keep_going) {
         say!("shrinking the scenario ...");
@@ -77,7 +78,7 @@ pub(crate) struct Outcome {
 }
 
 pub(crate) fn outcome(setup: &Setup) -> Outcome {
-    match swarm::run_setup(setup) {
+    match swarm::run(setup) {
         Ok(Report { virtual_s, trace_hash, violations, .. }) => {
             Outcome { virtual_s, trace_hash: Some(trace_hash), failure: violations.into_iter().next() }
         }
@@ -86,16 +87,16 @@ pub(crate) fn outcome(setup: &Setup) -> Outcome {
 }
 
 /// Returns the command line that reruns a seed with a trace.
-pub(crate) fn command(seed: u64, edition: Edition, dialect: Dialect) -> String {
-    let edition = match edition {
-        Edition::IdealHosts => "",
-        Edition::RealisticHosts => " --edition 2",
-        Edition::StrayDatagrams => " --edition 3",
-        Edition::LargeClusters => " --edition 4",
-        Edition::Recovery => " --edition 5",
-    };
-    let dialect = if dialect == Dialect::Tidings { " --dialect tidings" } else { "" };
-    format!("tidings-sim run --swarm-seed {seed}{edition}{dialect} --trace")
+pub(crate) fn command(seed: u64, kind: Kind, dialect: Dialect) -> String {
+    format!("tidings-sim run --swarm-seed {seed} --kind {kind} --dialect {dialect} --trace")
+}
+
+/// Checks that `kind` has scenarios in this dialect.
+pub(crate) fn check_dialect(kind: Kind, dialect: Dialect) -> Result<(), String> {
+    match kind.speaks(dialect) {
+        true => Ok(()),
+        false => Err(format!("--kind {kind} has no scenarios in the dialect {dialect}; leave out --dialect")),
+    }
 }
 
 /// Checks that the folder `--save-to` exists, so that the error comes before the runs.
@@ -114,7 +115,7 @@ pub(crate) struct Smallest {
 
 /// Shrinks a failing scenario. Returns `None` if the scenario does not fail.
 pub(crate) fn shrink(setup: &Setup) -> Option<Smallest> {
-    let (setup, report) = swarm::shrink_setup(setup, SHRINK_RUNS)?;
+    let (setup, report) = swarm::shrink(setup, SHRINK_RUNS)?;
     Some(Smallest { setup, report })
 }
 

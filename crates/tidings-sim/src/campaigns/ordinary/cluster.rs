@@ -11,7 +11,6 @@ use tidings_core::{CertificateNames, Config, EventKind, Instant, Lifetime, Node,
 use super::changes::{Changes, Conditions};
 use super::day::{Day, FORMED, SEEDS, SHORT_VALUE, Step};
 use crate::random::Random;
-use crate::run::MAX_DATAGRAM_BYTES;
 use crate::world::host::Process;
 use crate::world::{World, address};
 
@@ -118,10 +117,8 @@ impl Cluster {
     fn new(day: &Day, number: u64) -> Cluster {
         let mut world = World::new(Random::from_seed(day.seed).below(u64::MAX) ^ number, day.link);
         world.use_realistic_hosts(day.handshake == Handshake::Key);
-        world.detect_refusals(true);
-        world.reuse_connections(true);
-        if day.handshake != Handshake::Tls {
-            world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
+        if day.handshake == Handshake::Tls {
+            world.set_max_datagram_bytes(0);
         }
 
         let (hosts, leaving, restarts) = Default::default();

@@ -34,7 +34,8 @@ pub(super) async fn main(history: Shared, host: usize, mut random: Random) -> Re
         let history = history.lock();
         let me = history.processes.iter().rposition(|process| process.host == host).expect("the operator added it");
         let process = &history.processes[me];
-        let mut builder = history.settings.builder(&process.name).shared_map(history.settings.is_participant(me));
+        let mut builder = history.settings.builder(&process.name).restore_shared_map(history.saved_map(me).to_vec());
+        builder = builder.shared_map(history.settings.is_participant(me));
         if let Some(files) = &history.members_files {
             builder = builder.remember_members(files.path(host));
         }

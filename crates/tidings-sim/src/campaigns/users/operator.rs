@@ -1,5 +1,7 @@
 //! Starts and stops processes, and causes faults. What it draws never depends on what the nodes do.
 
+mod flood;
+
 use std::cell::RefCell;
 use std::future::pending;
 use std::net::SocketAddr;
@@ -104,6 +106,9 @@ impl Operator {
             self.wait(self.heal_at.saturating_sub(self.sim.elapsed()));
             let rest = one_of(&mut self.random, [secs(2), secs(12), RECOVERY + secs(5)]);
             self.wait(if remaining == 0 { RECOVERY + secs(5) } else { rest });
+        }
+        if self.settings.has_map && self.random.chance(0.5) {
+            self.flood_with_deletions();
         }
         if self.random.chance(0.4) {
             self.lose_writer();

@@ -12,6 +12,9 @@ use super::{Guarantee, one_of, secs};
 use crate::random::Random;
 use crate::runtime::{Runtime, Simulated, elapsed};
 
+/// The keys of a flood of deletions. They never have a value, and the checks do not follow them.
+pub(super) const FLOOD_PREFIX: &str = "flood/";
+
 /// The map of a process, as the checks read it.
 pub(super) enum MapHandle {
     Cluster(SharedMap),
@@ -19,10 +22,20 @@ pub(super) enum MapHandle {
 }
 
 impl MapHandle {
+    /// Returns the entries, except those of a flood.
     pub(super) fn entries(&self) -> Vec<SharedEntry> {
-        match self {
+        let mut entries = match self {
             MapHandle::Cluster(map) => map.entries(),
             MapHandle::Endpoint(endpoint) => endpoint.lock().shared_map().expect("it participates").entries(),
+        };
+        entries.retain(|entry| !entry.key.starts_with(FLOOD_PREFIX));
+        entries
+    }
+
+    pub(super) fn set_aside(&self) -> Vec<SharedEntry> {
+        match self {
+            MapHandle::Cluster(map) => map.set_aside(),
+            MapHandle::Endpoint(endpoint) => endpoint.lock().shared_map().expect("it participates").set_aside(),
         }
     }
 }

@@ -25,6 +25,12 @@ pub(in super::super) struct Sharing {
     written: Vec<SharedEntry>,
     /// The writes that have their copies, and since when.
     confirmed: Vec<(SharedEntry, Duration)>,
+    /// How many writes there had been when a flood of deletions began.
+    written_before_flood: Option<usize>,
+    /// The deletions that a table has dropped to make room.
+    dropped: Vec<SharedEntry>,
+    /// The entries from which a process starts.
+    saved: BTreeMap<usize, Vec<SharedEntry>>,
 }
 
 struct Participant {
@@ -39,6 +45,18 @@ struct Participant {
 }
 
 impl Sharing {
+    /// Returns whether a value from before the flood is one that a dropped deletion had removed.
+    fn is_revived(&self, entry: &SharedEntry) -> bool {
+        entry.value.is_some()
+            && self.is_dropped(entry)
+            && self.written[..self.written_before_flood.unwrap_or(0)].contains(entry)
+    }
+
+    /// Returns whether a table has dropped this deletion, or a later one of its key.
+    fn is_dropped(&self, entry: &SharedEntry) -> bool {
+        self.dropped.iter().any(|deletion| deletion.key == entry.key && rank(deletion) >= rank(entry))
+    }
+
     fn open_holders(&self, entry: &SharedEntry) -> Vec<usize> {
         let holders = self.participants.iter().filter(|(_, theirs)| theirs.opened_at.is_some() && theirs.covers(entry));
         holders.map(|(holder, _)| *holder).collect()
@@ -69,6 +87,26 @@ impl History {
         sharing.participants.insert(me, participant);
     }
 
+    pub(in super::super) fn note_shared_write(&mut self, entry: SharedEntry) {
+        self.sharing.written.push(entry);
+    }
+
+    pub(in super::super) fn note_flood(&mut self) {
+        self.trace(format_args!("operator: floods the shared map with deletions"));
+        self.observe_tables();
+        self.sharing.written_before_flood = Some(self.sharing.written.len());
+    }
+
+    /// Gives these entries to the next process that starts.
+    pub(in super::super) fn note_saved_map(&mut self, saved: Vec<SharedEntry>) {
+        let next = self.processes.len();
+        self.sharing.saved.insert(next, saved);
+    }
+
+    pub(in super::super) fn saved_map(&self, me: usize) -> &[SharedEntry] {
+        self.sharing.saved.get(&me).map_or(&[], Vec::as_slice)
+    }
+
     /// Checks the stamp of a write that has turned `held` into `entry`.
     pub(in super::super) fn check_shared_write(
         &mut self,
@@ -78,7 +116,7 @@ impl History {
         entry: &SharedEntry,
     ) {
         self.trace(format_args!("{} writes {}", self.processes[me], describe(entry)));
-        self.sharing.written.push(entry.clone());
+        self.note_shared_write(entry.clone());
 
         let expected = match write.own_stamp {
             Some(stamp) => stamp.max(held.map_or(0, |held| held.stamp)).into(),
@@ -86,7 +124,9 @@ impl History {
             // key's previous timestamp on the writing node".
             None => write.unix_time.as_millis().max(held.map_or(0, |held| held.stamp + 1).into()),
         };
-        if u128::from(entry.stamp) != expected {
+        // "The map keeps only the latest tombstones, so new deletions then get future timestamps too"
+        let may_be_raised = write.value.is_none() && self.sharing.written_before_flood.is_some();
+        if u128::from(entry.stamp) < expected || (u128::from(entry.stamp) > expected && !may_be_raised) {
             self.violate(Guarantee::SharedKeys, me, format_args!("writes {} instead of {expected}", describe(entry)));
         }
     }
@@ -97,13 +137,26 @@ impl History {
         }
     }
 
-    /// Checks that each table has only written entries, and that no key has gone back.
+    /// Checks that each table has only written entries, that no key has gone back, and that no deleted value has returned.
     pub(super) fn observe_tables(&mut self) {
         let mut participants = std::mem::take(&mut self.sharing.participants);
         for (me, participant) in &mut participants {
+            // Until then, it shows what it has saved.
+            if participant.opened_at.is_none() && self.sharing.saved.contains_key(me) {
+                continue;
+            }
+
             let entries = participant.map.entries();
-            if participant.held.keys().any(|key| entries.iter().all(|entry| entry.key != *key)) {
-                self.violate(Guarantee::SharedKeys, *me, "has lost a shared key");
+            let gone = participant.held.extract_if(.., |key, _| entries.iter().all(|entry| entry.key != *key));
+            for (_, (last, _)) in gone {
+                // Its key may have been deleted since the last look.
+                let deletions = self.sharing.written.iter().filter(|it| it.key == last.key && it.value.is_none());
+                match deletions.filter(|it| rank(it) >= rank(&last)).min_by_key(|it| it.stamp).cloned() {
+                    Some(deletion) if self.sharing.written_before_flood.is_some() => {
+                        self.sharing.dropped.push(deletion)
+                    }
+                    _ => self.violate(Guarantee::SharedKeys, *me, "has lost a shared key"),
+                }
             }
             for entry in entries {
                 if participant.held.get(&entry.key).is_some_and(|(held, _)| *held == entry) {
@@ -112,6 +165,9 @@ impl History {
                 if participant.covers(&entry) || !self.sharing.written.contains(&entry) {
                     let text = format!("shows {}, which is outdated or was never written", describe(&entry));
                     self.violate(Guarantee::SharedKeys, *me, text);
+                }
+                if self.sharing.is_revived(&entry) {
+                    self.violate(Guarantee::SharedKeys, *me, format_args!("revives the deleted {}", describe(&entry)));
                 }
                 participant.held.insert(entry.key.clone(), (entry, elapsed()));
             }
@@ -122,6 +178,9 @@ impl History {
     /// Checks that the map of `me` opens in time, that its reader is up to date, and that no entry is overdue.
     pub(super) fn check_shared_keys(&self, me: usize) {
         let Some(ours) = self.sharing.participants.get(&me) else { return };
+        if ours.opened_at.is_none() && self.sharing.saved.contains_key(&me) {
+            return self.check_opening_time(me);
+        }
         let values = ours.held.iter().filter_map(|(key, (entry, _))| Some((key, entry.value.as_ref()?)));
         if ours.reading.as_ref().is_some_and(|reading| !reading.iter().eq(values)) {
             self.violate(Guarantee::SharedKeys, me, "has read all shared changes, and is out of date");
@@ -141,7 +200,7 @@ impl History {
             let met_at = observer.listed[other].since.max(holder.listed[&me].since);
             let start = healed_at.max(opened_at).max(other_opened_at).max(met_at);
             for (entry, since) in theirs.held.values() {
-                if !ours.covers(entry) && elapsed() > start.max(*since) + AGREEMENT {
+                if !ours.covers(entry) && elapsed() > start.max(*since) + AGREEMENT && !self.sharing.is_dropped(entry) {
                     self.violate(Guarantee::SharedKeys, me, format_args!("lacks {} of {holder}", describe(entry)));
                 }
             }
@@ -160,17 +219,28 @@ impl History {
 
     /// Checks what a table has at the moment when `wait_until_open` returns.
     pub(in super::super) fn check_opened(&mut self, me: usize) {
-        self.observe_tables();
         self.trace(format_args!("{} opens the shared map", self.processes[me]));
         if let Some(participant) = self.sharing.participants.get_mut(&me) {
             participant.opened_at = Some(elapsed());
+        }
+        self.observe_tables();
+
+        // "Each restored value is then in the map, has lost against a later entry, or is listed by `set_aside`"
+        let ours = &self.sharing.participants[&me];
+        for entry in self.saved_map(me).iter().filter(|entry| entry.value.is_some()) {
+            if !ours.covers(entry) && !ours.map.set_aside().contains(entry) && !self.sharing.is_dropped(entry) {
+                self.violate(
+                    Guarantee::SharedKeys,
+                    me,
+                    format_args!("has silently lost the saved {}", describe(entry)),
+                );
+            }
         }
 
         // "If a node has no seed but itself, that call succeeds as soon as the node is [synced]"
         if self.is_sole_seed(me) {
             return;
         }
-        let ours = &self.sharing.participants[&me];
         for ((entry, confirmed_at), holders) in self.sharing.confirmed.iter().zip(&ours.holders_at_start) {
             // "the cluster has been healthy ever since"
             if !self.is_healthy_since(*confirmed_at) {
@@ -179,7 +249,7 @@ impl History {
             // "a member with that write in its open map is still running"
             let is_kept =
                 holders.iter().any(|holder| self.processes[*holder].is_running() && self.must_await(me, *holder));
-            if is_kept && !ours.covers(entry) {
+            if is_kept && !ours.covers(entry) && !self.sharing.is_dropped(entry) {
                 self.violate(
                     Guarantee::SharedKeys,
                     me,
@@ -212,7 +282,7 @@ impl History {
         }
 
         let copies = others.filter(|(_, theirs)| theirs.covers(&entry)).count();
-        if copies < count {
+        if copies < count && !self.sharing.is_dropped(&entry) {
             let text = format!("was told of {count} copies of {}, but there are {copies}", describe(&entry));
             self.violate(Guarantee::SharedKeys, me, text);
         }

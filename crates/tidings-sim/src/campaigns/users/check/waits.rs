@@ -37,7 +37,7 @@ impl History {
         }
     }
 
-    pub(super) fn is_sole_seed(&self, me: usize) -> bool {
+    pub(in super::super) fn is_sole_seed(&self, me: usize) -> bool {
         self.settings.seeds == Seeds::Hosts(1) && self.settings.is_seed(self.processes[me].host)
     }
 

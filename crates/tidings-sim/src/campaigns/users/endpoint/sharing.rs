@@ -26,7 +26,8 @@ pub(super) struct MapUse {
 impl Program {
     pub(super) fn join_map(&self) {
         if self.history.lock().settings.is_participant(self.me) {
-            self.endpoint.lock().enable_shared_map(now(), &[]).expect("the settings are valid");
+            let saved = self.history.lock().saved_map(self.me).to_vec();
+            self.endpoint.lock().enable_shared_map(now(), &saved).expect("the settings are valid");
             self.history.lock().note_participant(self.me, MapHandle::Endpoint(self.endpoint.clone()));
             self.history.lock().note_shared_reading(self.me, Some(BTreeMap::new()));
         }

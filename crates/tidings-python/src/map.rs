@@ -63,6 +63,11 @@ impl SharedMap {
         self.read()?.entries().iter().map(|found| entry(py, found)).collect()
     }
 
+    fn set_aside<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        let Inner { map, background } = self.0.get()?;
+        background.run(py, || map.set_aside()).iter().map(|found| entry(py, found)).collect()
+    }
+
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let Inner { map, background } = self.0.get()?;
         Ok(pythonize(py, &background.run(py, || map.stats()))?)

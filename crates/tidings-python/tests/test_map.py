@@ -46,6 +46,22 @@ def test_saved_entries_restore_values_and_deletions() -> None:
         assert one.shared_map().changes().next(PATIENCE).key == "kept"
 
 
+def test_old_value_that_may_have_been_deleted_is_set_aside() -> None:
+    stamp = 1_700_000_000_000
+    kept, deleted = SharedEntry("config", "1", stamp), SharedEntry("admins/eve", "yes", stamp)
+    current = [kept, *(SharedEntry(f"job/{number}", None, stamp + 1) for number in range(4096))]
+    with (
+        blocking.Cluster("one", preset="local", restore_shared_map=current) as one,
+        blocking.Cluster("two", preset="local", seeds=[one.address], restore_shared_map=[kept, deleted]) as two,
+    ):
+        shared = two.shared_map()
+        shared.wait_until_open(PATIENCE)
+        assert (shared.list(), shared.set_aside()) == ([kept], [deleted])
+
+        shared.set(deleted.key, "yes")
+        assert shared.set_aside() == []
+
+
 def test_highest_stamp_wins() -> None:
     with blocking.Cluster("one", shared_map=True) as one:
         shared = one.shared_map()

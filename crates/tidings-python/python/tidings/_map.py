@@ -44,6 +44,14 @@ class BaseSharedMap:
         """Returns all entries, deletions included. Save them for the argument `restore_shared_map`."""
         return self._map.entries()
 
+    def set_aside(self) -> builtins.list[SharedEntry]:
+        """Returns the restored values that the map has left out when it opened, in order of key.
+
+        They are older than thousands of deletions that this node has missed, and no peer has them. So either they were
+        deleted, or only this node had them. Set such a key to restore it, or delete it. `entries` lacks these values.
+        """
+        return self._map.set_aside()
+
     def set(self, key: str, value: Value, stamp: int | None = None) -> SharedEntry:
         """Writes a value, and returns the entry that the map now has.
 

@@ -352,7 +352,7 @@ impl<R: Runtime> Builder<R> {
         self.config(move |config| config.fetch_ended_within = window)
     }
 
-    /// Limits how long [`Cluster::leave`] spends notifying peers. Default: 5 s.
+    /// Limits how long [`Cluster::leave`] spends handing the shared map over and notifying peers. Default: 5 s.
     pub fn leave_timeout(mut self, timeout: Duration) -> Self {
         self.options.leave_timeout = timeout;
         self

@@ -19,7 +19,8 @@ impl SharedMap {
     ///
     /// The node first has to be [synced](crate::Cluster::wait_until_synced). It then asks a few participants, among them
     /// those that hold confirmed writes. It waits up to 15 s for one that is silent, 3 s for one that it cannot dial, and
-    /// for as long as open participants are live but none answers.
+    /// for as long as open participants are live but none answers. A node without entries also waits for as long as a
+    /// participant has some that it cannot give yet.
     ///
     /// # Errors
     ///

@@ -329,6 +329,84 @@ fn withheld_entries_join_only_an_empty_or_related_map() {
     }
 }
 
+/// Lets `node-0`, `node-1` and so on exchange messages throughout these seconds.
+fn converse(replicas: &mut [Replica], seconds: core::ops::Range<u64>) {
+    for now in seconds.map(Instant::from_secs) {
+        for from in 0..replicas.len() {
+            let is_open = replicas[from].is_open();
+            for to in (0..replicas.len()).filter(|to| *to != from) {
+                replicas[to].insert_participant(&id(from), is_open);
+            }
+        }
+        for from in (0..replicas.len()).cycle().take(60) {
+            replicas[from].set_synced(now, true);
+            replicas[from].handle_timeout(now);
+            for (to, message) in sent(&mut replicas[from]) {
+                let to = (0..replicas.len()).find(|number| id(*number) == to).unwrap();
+                replicas[to].handle_message(now, &id(from), &message.encode());
+            }
+        }
+    }
+}
+
+#[test]
+fn held_maps_and_an_empty_one_stay_closed_until_somebody_has_entries() {
+    let held = |number| {
+        let mut replica = Replica::new(&id(number), &[]);
+        replica.set_held(true);
+        replica
+    };
+    let mut replicas = vec![held(0), held(1), Replica::new(&id(2), &[])];
+    converse(&mut replicas, 0..60);
+    assert!(!replicas.iter().any(Replica::is_open));
+
+    let saved = [entry("flag", Some("on"), 1_700_000_000_000)];
+    replicas.push(Replica::new(&id(3), &saved));
+    converse(&mut replicas, 60..63);
+    assert!(replicas.iter().all(|replica| replica.is_open() && replica.entries() == saved));
+}
+
+#[test]
+fn empty_open_map_does_not_end_a_hold() {
+    let mut replicas = [Replica::new(&id(0), &[]), opened(&[])];
+    replicas[0].set_held(true);
+    converse(&mut replicas, 0..30);
+    assert!(replicas[0].is_held());
+
+    replicas[1].write(Instant::from_secs(30), 1, "flag", Some("on"), None).unwrap();
+    converse(&mut replicas, 30..32);
+    assert!(replicas[0].is_open());
+}
+
+#[test]
+fn entries_that_are_restored_late_are_judged_at_once() {
+    let stamp = 1_700_000_000_000;
+    let saved = [entry("changed", Some("new"), stamp), entry("doubtful", Some("v"), stamp)];
+    for (missed, set_aside) in [(2_047, &[][..]), (2_048, &saved[1..])] {
+        let mut replica = opened(&[deletions(missed, stamp + 1), vec![entry("changed", Some("old"), 1)]].concat());
+        replica.restore(&saved);
+        assert_eq!(replica.take_set_aside(), set_aside);
+        assert_eq!(replica.view().list(""), saved[..2 - set_aside.len()]);
+    }
+}
+
+#[test]
+fn handover_ends_although_the_one_that_stays_has_more() {
+    let mut replicas = [opened(&[entry("ours", Some("v"), 1)]), opened(&[entry("theirs", Some("v"), 1)])];
+    replicas[0].insert_participant(&id(1), true);
+    replicas[0].take_outputs();
+    replicas[0].begin_handover();
+    for from in [0, 1].into_iter().cycle().take(12) {
+        replicas[from].handle_timeout(NOW);
+        // The leaving node never learns of the other entry.
+        for (_, message) in sent(&mut replicas[from]).into_iter().filter(|(_, it)| it.kind != Kind::Tell) {
+            replicas[1 - from].handle_message(NOW, &id(from), &message.encode());
+        }
+        assert!(replicas[0].is_handing_over() || replicas[1].view().get("ours").is_some());
+    }
+    assert!(!replicas[0].is_handing_over() && replicas[0].view().get("theirs").is_none());
+}
+
 #[cfg(feature = "serde")]
 #[test]
 fn entries_can_be_saved_as_json() {

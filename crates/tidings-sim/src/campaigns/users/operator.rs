@@ -107,7 +107,7 @@ impl Operator {
             let rest = one_of(&mut self.random, [secs(2), secs(12), RECOVERY + secs(5)]);
             self.wait(if remaining == 0 { RECOVERY + secs(5) } else { rest });
         }
-        if self.settings.has_map && self.random.chance(0.5) {
+        if self.settings.has_map && self.random.chance(0.3) {
             self.flood_with_deletions();
         }
         if self.random.chance(0.4) {

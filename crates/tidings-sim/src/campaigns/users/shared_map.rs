@@ -12,9 +12,6 @@ use super::{Guarantee, one_of, secs};
 use crate::random::Random;
 use crate::runtime::{Runtime, Simulated, elapsed};
 
-/// The keys of a flood of deletions. They never have a value, and the checks do not follow them.
-pub(super) const FLOOD_PREFIX: &str = "flood/";
-
 /// The map of a process, as the checks read it.
 pub(super) enum MapHandle {
     Cluster(SharedMap),
@@ -22,14 +19,18 @@ pub(super) enum MapHandle {
 }
 
 impl MapHandle {
-    /// Returns the entries, except those of a flood.
     pub(super) fn entries(&self) -> Vec<SharedEntry> {
-        let mut entries = match self {
+        match self {
             MapHandle::Cluster(map) => map.entries(),
             MapHandle::Endpoint(endpoint) => endpoint.lock().shared_map().expect("it participates").entries(),
-        };
-        entries.retain(|entry| !entry.key.starts_with(FLOOD_PREFIX));
-        entries
+        }
+    }
+
+    pub(super) fn entry(&self, key: &str) -> Option<SharedEntry> {
+        match self {
+            MapHandle::Cluster(map) => map.entry(key),
+            MapHandle::Endpoint(endpoint) => endpoint.lock().shared_map().expect("it participates").entry(key),
+        }
     }
 
     pub(super) fn set_aside(&self) -> Vec<SharedEntry> {

@@ -1,6 +1,6 @@
 //! Guarantee 19: shared keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +45,15 @@ struct Participant {
 }
 
 impl Sharing {
+    /// Returns the entries of a table, except the deletions of a flood. To list those at each look would take too long.
+    fn entries_of(&self, map: &MapHandle) -> Vec<SharedEntry> {
+        if self.written_before_flood.is_none() {
+            return map.entries();
+        }
+        let keys = BTreeSet::from_iter(self.written.iter().map(|entry| &entry.key));
+        keys.into_iter().filter_map(|key| map.entry(key)).collect()
+    }
+
     /// Returns whether a value from before the flood is one that a dropped deletion had removed.
     fn is_revived(&self, entry: &SharedEntry) -> bool {
         entry.value.is_some()
@@ -146,7 +155,7 @@ impl History {
                 continue;
             }
 
-            let entries = participant.map.entries();
+            let entries = self.sharing.entries_of(&participant.map);
             let gone = participant.held.extract_if(.., |key, _| entries.iter().all(|entry| entry.key != *key));
             for (_, (last, _)) in gone {
                 // Its key may have been deleted since the last look.

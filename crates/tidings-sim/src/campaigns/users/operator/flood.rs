@@ -5,7 +5,6 @@ use tidings_driver::SharedMap;
 use super::Operator;
 use crate::campaigns::users::check::RECOVERY;
 use crate::campaigns::users::history::Stop;
-use crate::campaigns::users::shared_map::FLOOD_PREFIX;
 use crate::campaigns::users::{one_of, secs};
 
 impl Operator {
@@ -32,9 +31,9 @@ impl Operator {
         self.wait(secs(5));
         self.history.lock().note_flood();
         for number in 0..one_of(&mut self.random, [4_100, 10_000]) {
-            map.delete(&format!("{FLOOD_PREFIX}{number}")).expect("the map is open");
+            map.delete(&format!("flood/{number}")).expect("the map is open");
         }
-        let rest = one_of(&mut self.random, [secs(15), secs(70)]);
+        let rest = one_of(&mut self.random, [secs(15), secs(15), secs(70)]);
         self.wait(rest);
 
         let name = self.history.lock().processes[absent].name.clone();

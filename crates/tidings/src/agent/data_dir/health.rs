@@ -55,8 +55,7 @@ impl Health {
     pub(super) fn of_shared_keys() -> Health {
         let wording = Wording {
             failing: "data_dir cannot store the shared keys",
-            failing_advice: "They can be read and still spread, but a restart of all agents may lose changes. Remove the \
-                             cause; the agent recovers by itself.",
+            failing_advice: "A restart of all agents may lose changes. Remove the cause; the agent recovers by itself.",
             slow_advice: "Shared keys spread at once, but the answers to writes wait for the disk. Find what keeps it \
                           busy, or move data_dir to another.",
             recovered: "data_dir stores the shared keys again",

@@ -87,6 +87,9 @@ impl Client {
         for number in 0.. {
             self.sleep_up_to(self.habits.write_gap.min(secs(30))).await;
             let write = SharedWrite::draw(&mut self.random, self.me, number);
+            if self.history.lock().is_too_close_to_flood(&write) {
+                continue;
+            }
             let held = map.entry(&write.key);
             let result = match (&write.value, write.own_stamp) {
                 (None, _) => map.delete(&write.key),

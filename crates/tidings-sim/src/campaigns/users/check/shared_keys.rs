@@ -25,6 +25,7 @@ pub(in super::super) struct Sharing {
     written: Vec<SharedEntry>,
     /// The writes that have their copies, and since when.
     confirmed: Vec<(SharedEntry, Duration)>,
+    is_flood_near: bool,
     /// How many writes there had been when a flood of deletions began.
     written_before_flood: Option<usize>,
     /// The deletions that a table has dropped to make room.
@@ -100,7 +101,17 @@ impl History {
         self.sharing.written.push(entry);
     }
 
+    pub(in super::super) fn announce_flood(&mut self) {
+        self.sharing.is_flood_near = true;
+    }
+
+    /// Returns whether a write must be left out. A flood would push out a deletion that has not spread yet.
+    pub(in super::super) fn is_too_close_to_flood(&self, write: &SharedWrite) -> bool {
+        self.sharing.is_flood_near && write.value.is_none()
+    }
+
     pub(in super::super) fn note_flood(&mut self) {
+        self.sharing.is_flood_near = false;
         self.trace(format_args!("operator: floods the shared map with deletions"));
         self.observe_tables();
         self.sharing.written_before_flood = Some(self.sharing.written.len());

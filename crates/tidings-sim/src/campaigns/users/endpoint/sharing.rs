@@ -52,6 +52,9 @@ impl Program {
         }
         self.map.writes += 1;
         let write = SharedWrite::draw(&mut self.random, self.me, self.map.writes);
+        if self.history.lock().is_too_close_to_flood(&write) {
+            return;
+        }
 
         let mut endpoint = self.endpoint.lock();
         let held = endpoint.shared_map().and_then(|map| map.entry(&write.key));

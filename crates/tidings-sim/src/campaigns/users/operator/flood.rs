@@ -28,6 +28,7 @@ impl Operator {
         self.wait_up_to(secs(2));
 
         self.share(&map, "doomed", None);
+        self.history.lock().announce_flood();
         self.wait(secs(5));
         self.history.lock().note_flood();
         for number in 0..one_of(&mut self.random, [4_100, 10_000]) {

@@ -162,13 +162,15 @@ fn damaged_file_keeps_its_intact_rows_and_does_not_stop_the_start() {
 #[test]
 fn unreadable_file_is_left_alone_and_merged_once_it_can_be_read() {
     let directory = Directory::new();
-    directory.sharing(&[]).share("stored", "x");
+    let seed = Agent::start("seed", &[]);
+    let flags = ["--seed", field(&seed.ready, "address")];
+    directory.sharing(&flags).share("stored", "x");
     directory.connect_to_map().pragma_update(None, "user_version", 99).unwrap();
     let before = fs::read(directory.map_file()).unwrap();
 
-    let peer = Agent::sharing("peer", &[]);
+    let peer = Agent::sharing("peer", &flags);
     peer.share("theirs", "z");
-    let agent = directory.sharing(&["--seed", field(&peer.ready, "address")]);
+    let agent = directory.sharing(&flags);
     agent.call("PUT", "/v1/shared/new", b"y").is_problem(507, "not-durable", "format 99");
     assert!(fs::read(directory.map_file()).unwrap() == before);
 

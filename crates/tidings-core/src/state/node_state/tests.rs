@@ -336,10 +336,17 @@ fn older_replica_cannot_revive_a_collected_expiring_value() {
 }
 
 #[test]
-fn reset_drops_expiring_values_up_to_the_gc_version() {
-    let mut replica = Replica::with(&[set("b", "2", 2), fading("a", "1", 4)], 4);
-    replica.apply(Claim { as_of: 20, ..collected(0, 2, 10) }, &[set("b", "2", 2)]);
-    assert_eq!((replica.reads().as_str(), replica.told()), ("b=2@2", vec!["-a".to_string()]));
+fn reset_drops_expiring_values_up_to_the_gc_version_once_no_renewal_can_follow() {
+    let listed = [set("b", "2", 2)];
+    for last in [collected(2, 20, 10), unmarked_owner(0, 2, 10)] {
+        let mut replica = Replica::with(&[set("b", "2", 2), fading("a", "1", 4)], 4);
+        if last.marks_truncation {
+            replica.apply(Claim { as_of: 20, ..collected(0, 2, 10) }, &listed);
+            assert_eq!(replica.reads(), "a=1@4 b=2@2");
+        }
+        replica.apply(last, if last.from == 0 { &listed } else { &[] });
+        assert_eq!((replica.reads().as_str(), replica.told()), ("b=2@2", vec!["-a".to_string()]));
+    }
 }
 
 #[test]

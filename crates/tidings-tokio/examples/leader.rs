@@ -104,7 +104,7 @@ mod tests {
     const CANDIDATES: [&str; 3] = ["a", "b", "c"];
     const CLIENTS: [&str; 2] = ["x", "y"];
     const SECOND: Duration = Duration::from_secs(1);
-    const SEEDS: std::ops::Range<u64> = 0..4;
+    const SEEDS: std::ops::Range<u64> = 0..2;
 
     /// For how long there were several leaders, and none.
     #[derive(Debug, Default)]

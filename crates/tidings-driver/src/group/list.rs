@@ -200,9 +200,7 @@ impl MemberList {
 
     #[inline]
     fn candidates(&self) -> Candidates<impl Iterator<Item = (&[u8], &Member)>> {
-        let List { members, names, .. } = &**self.0;
-        let named = members.chunks().flat_map(|(first, chunk)| names[first..].iter().zip(chunk));
-        Candidates(named.map(|(name, member)| (name.as_bytes(), &**member)))
+        Candidates(self.0.names.iter().map(|name| name.as_bytes()).zip(self))
     }
 }
 

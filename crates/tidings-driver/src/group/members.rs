@@ -1,8 +1,8 @@
 //! The members of a list. They are stored in chunks, so that a list with one newer member shares most of the old one.
 
-use std::fmt;
 use std::ops::{Index, Range};
 use std::sync::Arc;
+use std::{fmt, mem, slice};
 
 use tidings_core::Member;
 
@@ -31,13 +31,14 @@ impl Members {
 
     #[inline]
     pub(super) fn iter(&self) -> MemberIter<'_> {
-        MemberIter { members: self, positions: 0..self.len }
+        MemberIter { front: [].iter(), rest: 0..self.len, members: self }
     }
 
-    /// Returns each chunk with the position of its first member.
-    #[inline]
-    pub(super) fn chunks(&self) -> impl Iterator<Item = (usize, &[Arc<Member>])> {
-        self.chunks.iter().enumerate().map(|(number, chunk)| (number * CHUNK, &**chunk))
+    /// Returns the first of these positions that share a chunk.
+    fn run(&self, positions: Range<usize>) -> &[Arc<Member>] {
+        let Some(chunk) = self.chunks.get(positions.start / CHUNK) else { return &[] };
+        let run = &chunk[positions.start % CHUNK..];
+        &run[..run.len().min(positions.len())]
     }
 }
 
@@ -60,8 +61,10 @@ fn out_of_bounds(position: usize, len: usize) -> ! {
 #[derive(Clone)]
 #[must_use = "an iterator that is dropped reads nothing"]
 pub struct MemberIter<'a> {
+    /// The members before `rest`. Walking a slice is cheaper than finding each member's chunk.
+    front: slice::Iter<'a, Arc<Member>>,
+    rest: Range<usize>,
     members: &'a Members,
-    positions: Range<usize>,
 }
 
 impl<'a> Iterator for MemberIter<'a> {
@@ -69,24 +72,37 @@ impl<'a> Iterator for MemberIter<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<&'a Member> {
-        Some(&self.members[self.positions.next()?])
+        if let Some(member) = self.front.next() {
+            return Some(member);
+        }
+        self.front = self.members.run(self.rest.clone()).iter();
+        self.rest.start += self.front.len();
+        self.front.next().map(Arc::as_ref)
     }
 
     #[inline]
     fn nth(&mut self, position: usize) -> Option<&'a Member> {
-        Some(&self.members[self.positions.nth(position)?])
+        if position < self.front.len() {
+            return self.front.nth(position).map(Arc::as_ref);
+        }
+        let skipped = mem::take(&mut self.front).len();
+        Some(&self.members[self.rest.nth(position - skipped)?])
     }
 
     #[inline]
     fn size_hint(&self) -> (usize, Option<usize>) {
-        self.positions.size_hint()
+        let len = self.front.len() + self.rest.len();
+        (len, Some(len))
     }
 }
 
 impl DoubleEndedIterator for MemberIter<'_> {
     #[inline]
     fn next_back(&mut self) -> Option<Self::Item> {
-        Some(&self.members[self.positions.next_back()?])
+        match self.rest.next_back() {
+            Some(position) => Some(&self.members[position]),
+            None => self.front.next_back().map(Arc::as_ref),
+        }
     }
 }
 

@@ -107,6 +107,13 @@ fn long_list_takes_a_new_value_at_any_position() {
     assert_eq!(Vec::from_iter(list.iter().rev().filter_map(|member| member.get("load"))), ["43", "42", "41", "10"]);
     assert!(first.iter().all(|member| member.get("load").is_none()));
     assert!(all.iter().enumerate().all(|(at, name)| list[at].name() == name && list.get(name) == list.iter().nth(at)));
+    for (front, back) in [(0, 0), (1, 1), (2, 5), (31, 2), (33, 0), (40, 0)] {
+        let (mut iter, mut expected) = (list.iter(), all.iter().map(String::as_str));
+        let ends = [iter.next(), iter.nth(front), iter.nth_back(back)].map(|member| member.map(Member::name));
+        assert_eq!(ends, [expected.next(), expected.nth(front), expected.nth_back(back)]);
+        assert!(iter.len() == expected.len() && iter.map(Member::name).eq(expected));
+    }
+
     let snapshot = world.node("proxy").snapshot();
     let names = |owners: Vec<&Member>| Vec::from_iter(owners.into_iter().map(|owner| owner.name().to_owned()));
     assert_eq!(names(list.owners("key", 34)), names(snapshot.owners_where("key", 34, serves)));

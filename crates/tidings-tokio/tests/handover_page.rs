@@ -16,7 +16,8 @@ const COPIES: usize = 2;
 const SERVERS: [&str; 4] = ["a", "b", "c", "d"];
 const MINUTE: Duration = Duration::from_secs(60);
 
-type Value = u32;
+#[derive(Clone, PartialEq, PartialOrd)]
+struct Value(u32);
 
 thread_local! {
     /// The shards that accept calls, by name. It stands in for the servers' own protocol.
@@ -109,7 +110,7 @@ fn shard(name: &str) -> Option<Rc<Mutex<Shard>>> {
 
 async fn send(member: &Member, key: &str, value: &Value) -> Result<(), ()> {
     sleep(Duration::from_millis(5)).await;
-    shard(member.name()).ok_or(())?.lock().await.put(key, *value);
+    shard(member.name()).ok_or(())?.lock().await.put(key, value.clone());
     sleep(Duration::from_millis(5)).await;
     Ok(())
 }
@@ -137,7 +138,8 @@ fn keys_end_at_their_owners_after_deploys_and_a_crash() -> Result<(), Box<dyn Er
         sim.run_for(Duration::from_secs(10));
         let placement = servers.load().placement(COPIES);
         for key in &keys {
-            let has_it = |name: &&str| shard(name).is_some_and(|it| it.blocking_lock().values.get(key) == Some(&1));
+            let has_it =
+                |name: &&str| shard(name).is_some_and(|it| it.blocking_lock().values.get(key) == Some(&Value(1)));
             let owners = BTreeSet::from_iter(placement.owners(key).into_iter().map(Member::name));
             assert_eq!(BTreeSet::from_iter(SERVERS.into_iter().filter(has_it)), owners, "{key}");
         }
@@ -147,7 +149,7 @@ fn keys_end_at_their_owners_after_deploys_and_a_crash() -> Result<(), Box<dyn Er
         sim.host(name, move || server(name));
     }
     sim.run_until(MINUTE, || shard("a").is_some());
-    keys.iter().for_each(|key| shard("a").expect("it listens").blocking_lock().put(key, 1));
+    keys.iter().for_each(|key| shard("a").expect("it listens").blocking_lock().put(key, Value(1)));
     settle(&mut sim, 4);
 
     // Both owners of many keys stop, one while the other still drains.

@@ -8,6 +8,7 @@ pub(crate) mod participation;
 pub(crate) mod task;
 mod wait;
 mod warnings;
+mod watchers;
 
 use std::fmt;
 use std::sync::Arc;

@@ -3,8 +3,13 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::Poll;
 use std::time::Duration;
 
+use futures_lite::StreamExt;
 use futures_lite::future::poll_once;
 use tidings_driver::{Batch, Dialect, SharedEntry, SharedError, SharedMap, internal};
 use tidings_sim::runtime::{Builder, Carrier, Cluster, Runtime, Sim, Simulated};
@@ -593,4 +598,32 @@ fn costs_among_24_participants() {
 #[ignore = "takes two minutes; the step `swarm` runs it"]
 fn costs_among_300_participants() {
     assert_costs(300);
+}
+
+#[test]
+fn write_wakes_only_the_readers_of_its_prefixes() {
+    let mut fleet = Fleet::new(1, 1);
+    let map = fleet.maps().remove(0);
+    let readers = ["", "a/", "a/é", "a/é", "b/"].map(|prefix| {
+        let (mut changes, counts) = (map.changes(prefix), Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]));
+        let counted = Arc::clone(&counts);
+        Simulated::spawn(poll_fn(move |context| {
+            counted[0].fetch_add(1, Relaxed);
+            while let Poll::Ready(Some(_)) = changes.poll_next(context) {
+                counted[1].fetch_add(1, Relaxed);
+            }
+            Poll::Pending
+        }));
+        counts
+    });
+    // The last reader of a prefix still listens after another has gone.
+    drop(map.changes("a/"));
+    fleet.sim.run_for(SECOND);
+
+    for key in ["a/é1", "a/2", "c"] {
+        map.set(key, "v").unwrap();
+        fleet.sim.run_for(SECOND);
+    }
+    let polls_and_changes = readers.map(|counts| (counts[0].load(Relaxed), counts[1].load(Relaxed)));
+    assert_eq!(polls_and_changes, [(4, 3), (3, 2), (2, 1), (2, 1), (1, 0)]);
 }

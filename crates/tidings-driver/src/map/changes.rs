@@ -29,6 +29,7 @@ pub struct SharedChanges {
 
 impl SharedChanges {
     pub(super) fn new(map: SharedMap, prefix: String) -> SharedChanges {
+        map.participation.watchers.add(&prefix);
         SharedChanges {
             map,
             prefix,
@@ -86,9 +87,15 @@ impl Stream for SharedChanges {
                     ready!(Pin::new(listener).poll(context));
                     self.listener = None;
                 }
-                None => self.listener = Some(self.map.participation.changed.listen()),
+                None => self.listener = self.map.participation.watchers.listen(&self.prefix),
             }
         }
+    }
+}
+
+impl Drop for SharedChanges {
+    fn drop(&mut self) {
+        self.map.participation.watchers.remove(&self.prefix);
     }
 }
 

@@ -11,6 +11,7 @@ use tidings_core::{CopiesId, Instant, MapError, MapParticipant, Message, SharedE
 use tracing::info;
 
 use super::error::SharedError;
+use super::watchers::Watchers;
 use crate::node::Shared;
 use crate::runtime::signal::Signal;
 
@@ -21,7 +22,7 @@ pub(crate) struct Participation {
     /// The replica's table, for readers.
     pub(super) view: ArcSwap<View>,
     /// Notified after `view` has changed, and after `ended` was raised.
-    pub(super) changed: Event,
+    pub(super) watchers: Watchers,
     /// Notified while the cluster speaks aiocluster's dialect.
     pub(super) other_dialect: Event,
     /// Wakes the task, because the map has a message or an earlier deadline.
@@ -49,7 +50,7 @@ impl Participation {
         Participation {
             view: ArcSwap::new(Arc::clone(map.replica.view())),
             state: Mutex::new(State { map, waits: LiteMap::new(), armed: Instant::ZERO }),
-            changed: Event::new(),
+            watchers: Watchers::default(),
             other_dialect: Event::new(),
             wake: Arc::default(),
             opened: Signal::default(),
@@ -105,8 +106,8 @@ impl Participation {
     /// its copy is confirmed.
     pub(super) fn flush(&self, shared: &Shared, State { map, waits, armed }: &mut State) {
         if !Arc::ptr_eq(&self.view.load(), map.replica.view()) {
-            self.view.store(Arc::clone(map.replica.view()));
-            self.changed.notify(usize::MAX);
+            let old = self.view.swap(Arc::clone(map.replica.view()));
+            self.watchers.notify(&old, map.replica.view());
         }
 
         if map.needs_flush() {

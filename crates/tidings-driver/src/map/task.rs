@@ -86,6 +86,6 @@ impl Task {
 impl Drop for Task {
     fn drop(&mut self) {
         self.map.participation.ended.raise();
-        self.map.participation.changed.notify(usize::MAX);
+        self.map.participation.watchers.notify_all();
     }
 }

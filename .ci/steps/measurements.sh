@@ -37,3 +37,8 @@ step_fleet() {
     need_serf
     run cargo test --locked --manifest-path "$bench" --test fleet -- --ignored
 }
+
+# The processor time of each call and route, at 1, 10 and 100 times a usual size.
+step_growth() {
+    operations_in_release growth
+}

@@ -13,6 +13,8 @@ mod dns;
 #[cfg(unix)]
 mod endings;
 #[cfg(unix)]
+mod growth;
+#[cfg(unix)]
 mod host;
 #[cfg(unix)]
 mod library;
@@ -96,6 +98,9 @@ enum Command {
     /// Measure the processor time of a DNS query, beside Consul. Needs Linux and root.
     #[cfg(unix)]
     DnsCost(dns::cost::CostArgs),
+    /// Measure how the processor time of each call and route grows with the keys, members and services. Needs Linux.
+    #[cfg(unix)]
+    Growth(growth::GrowthArgs),
 }
 
 fn main() -> ExitCode {
@@ -132,6 +137,8 @@ fn run(Cli { command, program, isolated }: Cli) -> Result<()> {
         Command::Roles => roles::check(&program, folder.path()),
         #[cfg(unix)]
         Command::Member(args) => library::member::run(&args),
+        #[cfg(unix)]
+        Command::Growth(args) => growth::measure(&args, &program, folder.path()),
         #[cfg(unix)]
         _ if !isolated => return host::isolate(),
         #[cfg(unix)]

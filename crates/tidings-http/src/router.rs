@@ -32,6 +32,7 @@ mod runtime;
 mod scrape;
 mod services;
 mod shared;
+mod shared_store;
 mod stats;
 mod stream;
 mod targets;
@@ -55,7 +56,7 @@ pub mod internal {
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
     pub use super::routes::{unknown_path, wrong_method};
-    pub use super::shared::recovery::{Decision, LostKeys, LostValue, SharedStore};
+    pub use super::shared_store::{Decision, LostKeys, LostValue, SharedStore};
     pub use super::warnings::open_to_all;
     pub use super::writer::KeyWriter;
     pub use crate::metrics::output::Output as MetricsOutput;

@@ -21,7 +21,7 @@ use super::inbox::Inbox;
 use super::large::LargeAnswers;
 use super::problem::Problem;
 use super::runtime::NodeRuntime;
-use super::shared::recovery::SharedStore;
+use super::shared_store::SharedStore;
 use super::views::Views;
 use super::writer::SharedWriter;
 use crate::Metrics;

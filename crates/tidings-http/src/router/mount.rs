@@ -31,7 +31,7 @@ use super::page::{self, PageNode};
 use super::problem::Problem;
 use super::routes::{routes, unknown_path, wrong_method};
 use super::runtime::NodeRuntime;
-use super::shared::recovery::SharedStore;
+use super::shared_store::SharedStore;
 use super::token::{Fault, Token, TokenError};
 use super::view::problem_metrics;
 use super::views::{PORT_KEY, Views};

@@ -61,7 +61,7 @@ impl<R: Runtime> Builder<R> {
     fn take_tls(&mut self, given: &Values, settings: &NodeSettings) -> Result<(), ConfigError> {
         let tls = match files(given) {
             [(_, Some(certificates)), (_, Some(key)), (_, Some(authorities))] => {
-                Some(crate::Tls::from_pem_files(certificates, key, authorities))
+                Some(crate::encryption::tls::Tls::from_pem_files(certificates, key, authorities))
             }
             [(_, None), (_, None), (_, None)] => self.tls.take(),
             [(name, None), ..] | [_, (name, None), _] | [.., (name, None)] => {

@@ -11,7 +11,7 @@ use super::{Api, ApiBuilder};
 use crate::router::access::TokenSource;
 use crate::router::api::ReloadRequest;
 use crate::router::diagnostics::Diagnostics;
-use crate::router::shared::recovery::SharedStore;
+use crate::router::shared_store::SharedStore;
 use crate::router::writer::{KeyWriter, SharedWriter};
 
 /// The agent's options of an [`ApiBuilder`]. They are in a trait, so that they are no part of the builder's public API.

@@ -7,6 +7,7 @@ mod data_dir;
 #[cfg_attr(not(feature = "dns"), path = "agent/dns/disabled.rs")]
 mod dns;
 mod error;
+mod hangup;
 mod log;
 mod monitor;
 mod open_files;
@@ -99,7 +100,7 @@ async fn run_node(
     log: &Log,
 ) -> Result<ExitCode, AgentError> {
     let mut stop = Stop::listen().map_err(AgentError::Signals)?;
-    let hangup = reload::Hangup::listen().map_err(AgentError::Signals)?;
+    let hangup = hangup::Hangup::listen().map_err(AgentError::Signals)?;
     let checks = Prepared::all(&loaded)?;
     start::check_first(&loaded).await?;
 

@@ -16,7 +16,7 @@ pub mod corpus;
 mod full;
 pub mod seeds;
 #[cfg(all(feature = "full", not(test)))]
-#[allow(dead_code, reason = "the agent needs it")]
+#[allow(dead_code, unused_imports, reason = "the agent needs it")]
 #[path = "../../../tidings/src/words.rs"]
 mod words;
 

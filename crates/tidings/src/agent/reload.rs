@@ -1,13 +1,11 @@
 //! Reads the TLS files or the key file again.
 
 mod failures;
-mod hangup;
 
 use tidings_tokio::Cluster;
 use tracing::{error, info};
 
 pub(super) use self::failures::ReloadFailures;
-pub(super) use self::hangup::Hangup;
 use crate::words::{KEY_IDS, keys_in_use};
 
 /// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.

@@ -376,7 +376,12 @@ fn unresolvable_advertised_name_causes_a_warning() {
     let mut sim = Sim::new(1);
     sim.block_on(Duration::from_secs(60), async {
         for (name, advertise) in [("a", "test:7001"), ("b", "tset:7002"), ("c", "eth0:7003")] {
-            let _node = runtime::Cluster::builder(name).advertise(advertise).start().await.expect("the node starts");
+            let _node = runtime::Cluster::builder(name)
+                .listen("0.0.0.0:0")
+                .advertise(advertise)
+                .start()
+                .await
+                .expect("the node starts");
             Simulated::sleep(Duration::from_secs(1)).await;
         }
     });

@@ -1,4 +1,4 @@
-//! The heap of an endpoint, and what docs/embedding.md says of it.
+//! The heap of an endpoint, and what the example's README says of it.
 
 use tidings_core::Limit;
 use tidings_core::internal::NodeIo;
@@ -6,7 +6,7 @@ use tidings_core::internal::NodeIo;
 use crate::device::fit_small_device;
 use crate::net::{Host, Net, SECOND, usual};
 
-const MANUAL: &str = include_str!("../../../../docs/embedding.md");
+const MANUAL: &str = include_str!("../../../examples/embassy/README.md");
 
 /// Returns the bound that the manual states.
 pub(crate) fn bound(host: &Host) -> usize {
@@ -31,7 +31,7 @@ pub(crate) fn bound(host: &Host) -> usize {
 fn manual_prints_the_settings_of_the_example() {
     let example = include_str!("../../../examples/embassy/src/limits.rs");
     let (_, function) = example.split_once("pub(crate) ").unwrap();
-    assert!(MANUAL.contains(function), "docs/embedding.md lacks\n{function}");
+    assert!(MANUAL.contains(function), "the example's README lacks\n{function}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! These tests have their own binary, because they replace the allocator. `--nocapture` shows the figures.
 #![cfg(test)]
-#![expect(clippy::print_stdout, reason = "the figures of docs/embedding.md")]
+#![expect(clippy::print_stdout, reason = "the figures of the example embassy's README")]
 
 #[path = "../../../examples/embassy/src/limits.rs"]
 mod device;

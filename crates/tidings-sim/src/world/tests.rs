@@ -145,8 +145,8 @@ fn simulated_idle_cpu_is_within_a_third_of_measured() {
     for (hosts, percent, bytes) in [
         ("[hosts]", 0.050, 199.0),
         ("hosts.key = true", 0.056, 319.0),
-        ("hosts.datagrams = false", 0.107, 861.0),
-        ("tls = true\n[hosts]", 0.246, 2_243.0),
+        ("hosts.datagrams = false\nhosts.reuse_connections = false", 0.107, 861.0),
+        ("tls = true\nhosts.reuse_connections = false", 0.246, 2_243.0),
     ] {
         let quiet = measure(&format!("nodes = 10\nfor = '50s'\nworkload.keys = 1\n{hosts}")).before.unwrap();
         for ratio in [quiet.processor_percent / percent, quiet.wire_bytes_per_s / bytes] {
@@ -157,7 +157,7 @@ fn simulated_idle_cpu_is_within_a_third_of_measured() {
 
 #[test]
 fn tls_sessions_are_resumed_once_nodes_have_met() {
-    let HostReport { whole, before, .. } = measure("nodes = 4\ntls = true\n[hosts]");
+    let HostReport { whole, before, .. } = measure("nodes = 4\ntls = true\nhosts.reuse_connections = false");
     let (whole, quiet) = (whole.unwrap(), before.unwrap());
     assert!(whole.full_handshakes_per_s * 60.0 >= 3.0, "{whole:?}");
     assert!(quiet.full_handshakes_per_s * 20.0 < quiet.connections_per_s, "{quiet:?}");
@@ -193,5 +193,8 @@ fn a_quota_excuses_the_death_of_a_starved_node_only() {
     let quota = "nodes = 6\nheal = true\n[[hosts.quota]]\nwho = [5]\nat = '10s'\ntime = '1us'\nperiod = '1s'";
     let report = run(quota);
     assert!(report.false_positives > 0 && report.violations.is_empty(), "{report:?}");
-    assert_eq!(run(&format!("protocol.phi_threshold = 1.0\n{quota}")).violated, Some(Rule::FalseAlarm));
+    assert_eq!(
+        run(&format!("protocol.dialect = 'aiocluster'\nprotocol.phi_threshold = 1.0\n{quota}")).violated,
+        Some(Rule::FalseAlarm)
+    );
 }

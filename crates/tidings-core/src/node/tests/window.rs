@@ -7,9 +7,11 @@ use crate::wire::tidings::NodeHash;
 
 const NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
 
-/// Returns the node "a" of a quiet cluster, which has no datagrams. The members in `dead` have been declared so.
+/// Returns the node "a" of a quiet cluster, which needs a new connection for each exchange. The members in `dead` have
+/// been declared so.
 fn settled(handshake: Handshake, dead: &[&str]) -> (Node, Instant) {
-    let mut net = Net::new(&NAMES, |config| config.dialect = Some(Dialect::Tidings));
+    let mut net =
+        Net::new(&NAMES, |config| (config.dialect, config.reuse_connections) = (Some(Dialect::Tidings), false));
     net.run(60);
     dead.iter().for_each(|name| net.stop(name));
     net.run(60);

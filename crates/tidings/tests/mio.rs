@@ -23,7 +23,7 @@ const CLUSTER_ID: &str = "with-mio";
 /// Starts an agent with the example's timing, which is the default.
 fn start_agent(name: &str, keys: &KeyFile, more: &[&str]) -> Agent {
     let flags = ["--cluster-id", CLUSTER_ID, "--gossip-interval", "1s", "--key-file", keys.path().to_str().unwrap()];
-    Agent::without_cluster_id(name, &[&flags, more].concat(), &[])
+    Agent::start(name, &[&flags, more].concat())
 }
 
 fn wait_for_value(agent: &Agent, path: &str, value: &str) {

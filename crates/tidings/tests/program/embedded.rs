@@ -254,6 +254,7 @@ fn a_services_registry_has_the_metrics_of_an_agent() {
             "tidings_service",
             "tidings_problems",
             "member_excused",
+            "data_dir",
         ];
         expected.retain(|family| !optional.iter().any(|name| family.contains(name)));
         assert!(expected.len() > 40, "{expected:?}");

@@ -104,7 +104,8 @@ fn backup_that_replaces_a_damaged_file_is_served_without_a_restart() {
     agent.waits_for("newcomer", "live");
     agent.assert_refuses_shared_keys();
     fs::rename(backup, directory.map_file()).unwrap();
-    assert_eq!([agent, newcomer].map(|it| it.opened().shared()), [json!({"flag": "on"}), json!({"flag": "on"})]);
+    let agents = [agent, newcomer].map(Agent::opened);
+    assert_eq!(agents.each_ref().map(Agent::shared), [json!({"flag": "on"}), json!({"flag": "on"})]);
 }
 
 #[test]

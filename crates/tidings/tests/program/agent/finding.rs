@@ -92,7 +92,7 @@ fn keys_that_a_limit_keeps_out_are_not_denied() {
     let status = |key: &str| small.call("GET", &format!("/v1/nodes/large/keys/{key}"), b"").status;
     eventually("the first keys", || (status("role") == 200 && status("k19") == 404).then_some(()));
 
-    (0..20).for_each(|number| _ = large.set(&format!("k{number}"), "v"));
+    (0..20).for_each(|number| large.set(&format!("k{number}"), "v"));
     eventually("the limit", || (status("k19") == 503).then_some(()));
     small.call("GET", "/v1/nodes/large/keys", b"").is_problem(503, "not-ready", "max_keys_per_node");
     assert_eq!(status("role"), 200);

@@ -34,7 +34,7 @@ impl Mirror {
         if key == "app/stall" {
             block_hooks_for(MINUTE);
         }
-        let (mut values, place) = (self.0.lock().unwrap(), (node.clone(), key.to_owned()));
+        let (mut values, place) = (self.0.lock().expect("no hook has panicked"), (node.clone(), key.to_owned()));
         let before = match new {
             Some(new) => values.insert(place, new.to_owned()),
             None => values.remove(&place),
@@ -50,14 +50,14 @@ impl Mirror {
             let values = member.state.iter_prefix("app/");
             present.extend(values.map(|(key, held)| ((member.id.clone(), key.to_owned()), held.value.to_string())));
         }
-        let mirrored = self.0.lock().unwrap();
+        let mirrored = self.0.lock().expect("no hook has panicked");
         assert_eq!(mirrored.len(), present.len());
         assert_eq!(*mirrored, present);
     }
 }
 
 fn write_many(node: &Cluster, prefix: &str) {
-    (0..200).for_each(|number| _ = node.set(format!("{prefix}{number}"), number).unwrap());
+    (0..200).for_each(|number| _ = node.set(format!("{prefix}{number}"), number).expect("the write fits"));
 }
 
 #[test]

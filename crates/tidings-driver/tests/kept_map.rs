@@ -28,7 +28,7 @@ impl Site {
     /// Returns a node's map at the moment when it has opened.
     fn opened(&mut self, name: &str) -> SharedMap {
         self.sim.run_until(2 * MINUTE, || self.pods.is_synced(name));
-        let map = self.pods.node(name).shared_map().unwrap();
+        let map = self.pods.node(name).shared_map().expect("it has a map");
         self.sim.run_until(MINUTE, || map.is_open());
         map
     }
@@ -64,8 +64,8 @@ fn old_and_current() -> (Vec<SharedEntry>, Vec<SharedEntry>) {
     let mut site = Site::new(1);
     ["a", "b"].iter().for_each(|name| site.start(name, &old));
     let map = site.opened("a");
-    map.delete("admins/eve").unwrap();
-    (0..10_000).for_each(|number| drop(map.delete(&format!("job/{number}")).unwrap()));
+    map.delete("admins/eve").expect("the write fits");
+    (0..10_000).for_each(|number| drop(map.delete(&format!("job/{number}")).expect("the write fits")));
     assert_eq!(map.entry("admins/eve"), None);
 
     old.extend([old_value("only-here"), position]);

@@ -42,6 +42,7 @@ BUILDER_LACKS = {
     "exchange_timeout": PROTOCOL,
     "failure_detector": PROTOCOL,
     "key_value": "key_values",
+    "key_value_json": "key_values, with json.dumps",
     "lan": PRESET,
     "local": PRESET,
     "packet_timeout": PROTOCOL,

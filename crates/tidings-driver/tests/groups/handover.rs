@@ -248,7 +248,7 @@ fn run(lists: &Lists, rule: Rule, seed: u64) -> Result<(), String> {
     };
     model.servers[0].put(0);
 
-    for time in 1..=STEPS as u32 {
+    for time in 1..=u32::try_from(STEPS).expect("few steps") {
         model.step(&mut rng, time, is_harsh);
         if model.servers.iter().all(|server| server.value < model.promised) {
             return Err(format!("the key is lost at step {time} of seed {seed}"));

@@ -36,15 +36,12 @@ impl ClusterApi {
         Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail))
     }
 
-    /// Fails if this node has yet to join its cluster, or has lost all other members.
+    /// Fails if this node has lost all other members.
     pub(super) fn require_audience(&self) -> Result<(), Problem> {
-        if !self.cluster.is_synced() {
-            return Err(Problem::not_synced());
-        }
         if self.cluster.live_nodes().len() > 1 || self.cluster.dead_nodes().is_empty() {
             return Ok(());
         }
-        let detail = "this node lists all other members as dead, so none would get the broadcast; try again when one \
+        let detail = "this node lists all other members as dead, so none would get the message; try again when one \
                       is back, or forget those that are gone";
         Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail))
     }

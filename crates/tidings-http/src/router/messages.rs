@@ -31,6 +31,9 @@ type Body = Result<Bytes, BytesRejection>;
 /// `POST /v1/broadcast`.
 pub(super) async fn broadcast(State(api): State<ClusterApi>, body: Body) -> Result<Response, Problem> {
     let body = body.map_err(unread)?;
+    if !api.cluster.is_synced() {
+        return Err(Problem::not_synced());
+    }
     api.require_audience()?;
     api.cluster.broadcast(&body)?;
     // The node leaves itself out, but its listeners are other programs than the caller.
@@ -67,6 +70,7 @@ pub(super) async fn query(
     let Query(QueryParameters { wait_s }) = parameters?;
     let wait = wait_s.as_deref().map_or(Ok(DEFAULT_QUERY_TIME), query_time)?;
     let body = body.map_err(unread)?;
+    api.require_audience()?;
     let synced = api.cluster.is_synced();
     let own_name = api.cluster.name();
     let mut missing: BTreeSet<String> = api.cluster.live_nodes().iter().map(|id| id.name().to_owned()).collect();

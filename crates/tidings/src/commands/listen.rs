@@ -1,6 +1,6 @@
 //! `tidings listen`: prints each message, or runs a command for it.
 //!
-//! A direct message is confirmed just before it is handled. So the agent keeps those that wait here for the next listener,
+//! A direct message is confirmed once it is printed, or just before its command runs. So the agent keeps those that wait here for the next listener,
 //! however this one ends, and a command that stops its listener does not run again.
 
 use std::convert::Infallible;
@@ -57,12 +57,12 @@ async fn print(mut messages: Messages<'_>, as_json: bool) -> Result<(), CommandE
     let mut output = Output::new();
     loop {
         let (document, message) = messages.next().await?;
-        confirm(&message, messages.client).await;
         if as_json {
             output.document(&document)?;
         } else {
             output.line(&format!("{}  {:<9}  {}", date(message.at_ms), visible(&message.kind), message.content))?;
         }
+        confirm(&message, messages.client).await;
     }
 }
 

@@ -108,6 +108,7 @@ fn broadcast_that_can_reach_no_member_is_refused() {
     two.process.signal(Signal::KILL);
     one.waits_for("two", "dead");
     one.call("POST", "/v1/broadcast", b"hello").is_problem(503, "not-ready", "forget");
+    one.call("POST", "/v1/query", b"hello").is_problem(503, "not-ready", "forget");
     assert_eq!(one.call("POST", "/v1/nodes/two/forget", b"").status, 200);
     assert_eq!(one.call("POST", "/v1/broadcast", b"hello").status, 202);
 }

@@ -16,8 +16,9 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-# On Windows, Ctrl-C does not interrupt a wait for a lock, so wait in short slices.
-_LONGEST_WAIT = 0.2 if sys.platform == "win32" else 3600.0
+# A signal that arrives just before a wait for a lock, or at another thread, does not interrupt that wait. On Windows, no
+# signal does. So wait in slices.
+_LONGEST_WAIT = 0.2 if sys.platform == "win32" else 1.0
 
 
 class ThreadFuture(Future[T]):

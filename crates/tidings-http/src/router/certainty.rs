@@ -2,7 +2,8 @@
 
 use axum::http::StatusCode;
 use tidings_driver::internal::lacking_first_keys;
-use tidings_tokio::Member;
+use tidings_tokio::core::Outcome;
+use tidings_tokio::{Liveness, Member};
 
 use super::api::ClusterApi;
 use super::problem::Problem;
@@ -36,13 +37,17 @@ impl ClusterApi {
         Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail))
     }
 
-    /// Fails if this node has lost all other members.
+    /// Fails if this node may be cut off: no other member is live, and one has died without a sign that it was killed.
     pub(super) fn require_audience(&self) -> Result<(), Problem> {
-        if self.cluster.live_nodes().len() > 1 || self.cluster.dead_nodes().is_empty() {
+        let has_vanished = |member: &Member| {
+            let refuses = member.contact.failure.is_some_and(|failure| failure.outcome == Outcome::Refused);
+            member.liveness == Liveness::Dead && !refuses && member.evidence.as_ref().is_some_and(|it| !it.port_refuses)
+        };
+        if self.cluster.live_nodes().len() > 1 || !self.cluster.snapshot().members.iter().any(has_vanished) {
             return Ok(());
         }
-        let detail = "this node lists all other members as dead, so none would get the message; try again when one \
-                      is back, or forget those that are gone";
+        let detail = "this node reaches no other member, and may be cut off, so the message was not sent; try again when \
+                      one is back, or forget those that are gone";
         Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail))
     }
 }

@@ -99,18 +99,21 @@ fn keys_that_a_limit_keeps_out_are_not_denied() {
 }
 
 #[test]
-fn broadcast_that_can_reach_no_member_is_refused() {
-    let one = Agent::start("one", &[]);
-    let two = Agent::joining("two", &one, &[]);
-    one.waits_for("two", "live");
-    assert_eq!(one.call("POST", "/v1/broadcast", b"hello").status, 202);
+fn agent_that_may_be_cut_off_refuses_broadcasts_and_queries() {
+    // A killed member's port shows that the network works.
+    for (signal, statuses) in [(Signal::STOP, [503, 503]), (Signal::KILL, [202, 200])] {
+        let one = Agent::start("one", &[]);
+        let two = Agent::joining("two", &one, &[]);
+        let send = || ["/v1/broadcast", "/v1/query?wait_s=0.01"].map(|path| one.call("POST", path, b"hello").status);
+        one.waits_for("two", "live");
+        assert_eq!(send(), [202, 200]);
 
-    two.process.signal(Signal::KILL);
-    one.waits_for("two", "dead");
-    one.call("POST", "/v1/broadcast", b"hello").is_problem(503, "not-ready", "forget");
-    one.call("POST", "/v1/query", b"hello").is_problem(503, "not-ready", "forget");
-    assert_eq!(one.call("POST", "/v1/nodes/two/forget", b"").status, 200);
-    assert_eq!(one.call("POST", "/v1/broadcast", b"hello").status, 202);
+        two.process.signal(signal);
+        one.waits_for("two", "dead");
+        eventually(&format!("{statuses:?}"), || (send() == statuses).then_some(()));
+        assert_eq!(one.call("POST", "/v1/nodes/two/forget", b"").status, 200);
+        assert_eq!(send(), [202, 200]);
+    }
 }
 
 #[test]

@@ -16,8 +16,8 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-# A signal that arrives just before a wait for a lock, or at another thread, does not interrupt that wait. On Windows, no
-# signal does. So wait in slices.
+# A signal that arrives just before a wait for a lock, or at another thread, does not interrupt that wait. On Windows,
+# no signal does. So wait in slices.
 _LONGEST_WAIT = 0.2 if sys.platform == "win32" else 1.0
 
 

@@ -1,12 +1,19 @@
 //! Tells what a node does not know yet from what does not exist.
 
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use tidings_driver::internal::lacking_first_keys;
 use tidings_tokio::core::Outcome;
 use tidings_tokio::{Liveness, Member};
+use tokio::time::{Instant, sleep};
 
 use super::api::ClusterApi;
 use super::problem::Problem;
+
+/// How long a read waits for keys that are under way. Just after a join, they usually arrive within a moment.
+const PATIENCE: Duration = Duration::from_secs(3);
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl ClusterApi {
     pub(super) fn member(&self, name: &str) -> Result<Member, Problem> {
@@ -21,20 +28,32 @@ impl ClusterApi {
     }
 
     /// Fails if this node knows that its copy of a member's keys is incomplete. Call it before reading the copy.
-    pub(super) fn require_all_keys(&self, name: &str) -> Result<(), Problem> {
+    pub(super) async fn require_all_keys(&self, name: &str) -> Result<(), Problem> {
         if name == self.cluster.name() {
             return Ok(());
         }
-        let detail = if let Some(kept_out) = self.cluster.kept_out().into_iter().find(|it| it.owner.name() == name) {
-            format!("the {kept_out}, so some are missing here; raise that limit, or ask the member itself")
-        } else if !self.cluster.is_synced() {
-            return Err(Problem::not_synced());
-        } else if lacking_first_keys(&self.cluster).contains(name) {
-            format!("the key-values with which {name:?} has started have not all arrived; try again")
-        } else {
-            return Ok(());
-        };
-        Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail))
+        let refuse = |detail| Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail));
+        let until = Instant::now() + PATIENCE;
+        loop {
+            if let Some(kept_out) = self.cluster.kept_out().into_iter().find(|it| it.owner.name() == name) {
+                return refuse(format!(
+                    "the {kept_out}, so some are missing here; raise that limit, or ask the member itself"
+                ));
+            }
+            let is_synced = self.cluster.is_synced();
+            if is_synced && !lacking_first_keys(&self.cluster).contains(name) {
+                return Ok(());
+            }
+            if Instant::now() < until {
+                sleep(LOOK_INTERVAL).await;
+            } else if is_synced {
+                return refuse(format!(
+                    "the key-values with which {name:?} has started have not all arrived; try again"
+                ));
+            } else {
+                return Err(Problem::not_synced());
+            }
+        }
     }
 
     /// Fails if this node may be cut off: no other member is live, and one has died without a sign that it was killed.

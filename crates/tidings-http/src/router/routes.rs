@@ -87,7 +87,7 @@ async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {
 }
 
 async fn node_keys(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
-    api.require_all_keys(&name)?;
+    api.require_all_keys(&name).await?;
     api.large.json(api.member(&name)?.state, |state, out| out.json(&json::keys(state))).await
 }
 
@@ -100,7 +100,7 @@ async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2
         return Ok(found);
     }
 
-    api.require_all_keys(&name)?;
+    api.require_all_keys(&name).await?;
     read(api.member(&name)?).ok_or_else(|| {
         Problem::new(StatusCode::NOT_FOUND, "unknown-key", format!("member {name:?} has no key {key:?}"))
             .hint("GET /v1/nodes/{name}/keys lists its keys")

@@ -127,6 +127,11 @@ pub(super) fn two_hosts(cluster: &mut Cluster<'_>) -> Result<()> {
     let view = agent::view(cluster.host(OBSERVER)?)?;
     ensure!(view.member("host-1").is_some_and(|member| member.software.is_none()), "the report has not made room");
 
+    // The agent would restore these keys, and without its limit also publish a report that its peer has no room for.
+    for key in ["one", "another"] {
+        cluster.delete("host-1", key)?;
+    }
+
     // The survivor reaches nobody, but its network is not at fault.
     cluster.kill("host-1")?;
     shows(cluster, |output| output.contains("this node reaches only"))?;

@@ -42,6 +42,8 @@ pub enum Setup {
     Tidings,
     /// tidings with a key that encrypts its traffic
     TidingsKey,
+    /// the same with `advertise("auto")`
+    TidingsKeyAuto,
     /// tidings without datagrams
     TidingsTcp,
     /// tidings without datagrams, with a key
@@ -134,7 +136,7 @@ impl Measured {
         let keys = setup.key_values().map_or_else(|| "none".to_owned(), |keys| keys.to_string());
         let (cpu, memory) = (cpu.as_secs_f64() * 100.0, memory / 1e6);
         format!(
-            "| {nodes} | {setup} | {keys} | {bytes:.0} | {packets:.1} | {cpu:.2} | {memory:.1} | {time_wait:.0} | {} |",
+            "| {nodes} | {setup} | {keys} | {bytes:.0} | {packets:.1} | {cpu:.3} | {memory:.1} | {time_wait:.0} | {} |",
             self.known()
         )
     }
@@ -174,7 +176,7 @@ mod tests {
             unseen: 0,
             mistakes: 0,
         };
-        assert_eq!(measured.row(&plan), "| 40 | tidings-key | 10 | 1871 | 30.0 | 0.16 | 10.0 | 188 | 4.1 / 9.0 s |");
+        assert_eq!(measured.row(&plan), "| 40 | tidings-key | 10 | 1871 | 30.0 | 0.163 | 10.0 | 188 | 4.1 / 9.0 s |");
         measured.unseen = 2;
         assert!(measured.row(&plan).ends_with("| 4.1 / 9.0 s, 2 never |"));
         measured.detection.clear();

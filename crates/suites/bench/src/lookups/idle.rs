@@ -80,7 +80,7 @@ fn has(key: &str) -> impl Fn(&Member) -> bool + use<> {
     move |member| member.get(&key).is_some()
 }
 
-fn watch<T: Clone + Send + Unpin + 'static>(meter: &Meter, mut watch: Watch<T>) {
+fn watch<T: Clone + PartialEq + Send + Unpin + 'static>(meter: &Meter, mut watch: Watch<T>) {
     tokio::spawn(meter.clone().run(async move { while watch.changed().await.is_some() {} }));
 }
 

@@ -68,7 +68,8 @@ pub(super) fn keys(program: &Path, folder: &Path, size: u32) -> Result<Costs> {
     costs.add_for_each("a start", size, subject.agent.process.cpu_time()?);
     costs.add("PUT a new value", subject.time(REQUESTS, |number| subject.put("key-1", &number.to_string()))?);
     costs.add("DELETE", subject.time(REQUESTS, |number| subject.agent.api.delete(&format!("key-{}", number + 2)))?);
-    for path in BRIEF.into_iter().chain(["/v1/keys/key-1", "/v1/services", "/v1/history", "/v1/members?problems"]) {
+    for path in BRIEF.into_iter().chain(["/v1/keys/key-1", "/v1/services", "/v1/history", "/v1/members?problems=true"])
+    {
         costs.add(path, subject.time_get(path)?);
     }
     costs.add("/v1/nodes/NAME/keys/KEY", subject.time_get(&format!("/v1/nodes/{name}/keys/key-1"))?);
@@ -95,7 +96,7 @@ pub(super) fn leases(program: &Path, folder: &Path, size: u32) -> Result<Costs> 
         costs.add(path, subject.time_get(path)?);
     }
     costs.add_for_each("/v1/services", size, subject.time_get("/v1/services")?);
-    costs.add_for_each("/v1/members?problems", size, subject.time_get("/v1/members?problems")?);
+    costs.add_for_each("/v1/members?problems=true", size, subject.time_get("/v1/members?problems=true")?);
     Ok(costs)
 }
 

@@ -73,7 +73,10 @@ pub(super) async fn start(member: &Member) -> Result<Cluster> {
     for (key, value) in member.key_values() {
         builder = builder.key_value(key, value);
     }
-    if matches!(setup, Setup::TidingsKey | Setup::TidingsTcpKey) {
+    if setup == Setup::TidingsKeyAuto {
+        builder = builder.advertise("auto");
+    }
+    if matches!(setup, Setup::TidingsKey | Setup::TidingsKeyAuto | Setup::TidingsTcpKey) {
         builder = builder.key_file(secrets::key_file(&member.secrets));
     }
     if matches!(setup, Setup::TidingsTcp | Setup::TidingsTcpKey) {

@@ -7,7 +7,7 @@ pub(crate) mod forgotten;
 pub(crate) mod offers;
 mod target;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use tidings_driver::{Address, Member, NodeState};
@@ -78,6 +78,19 @@ pub fn classify(key: &str) -> Option<(String, Role<'_>)> {
         registered_by(key).map(|(name, id)| (name, Role::Address(id)))?
     };
     Some((name.to_ascii_lowercase(), role))
+}
+
+/// Returns a key of `state` that belongs to the service `name`, in whatever case the key spells it.
+pub(crate) fn find_key_of(state: &NodeState, name: &str) -> Option<String> {
+    let mut starts = Vec::from([LIST_PREFIX, DRAIN_PREFIX, SERVICE_PREFIX, INSTANCE_PREFIX].map(String::from));
+    starts.extend([SERVICE_PREFIX, INSTANCE_PREFIX].map(|checked| format!("{FAILING_PREFIX}{checked}")));
+    for letter in name.chars() {
+        let cases = BTreeSet::from([letter.to_ascii_lowercase(), letter.to_ascii_uppercase()]);
+        let longer = starts.iter().flat_map(|start| cases.iter().map(move |case| format!("{start}{case}")));
+        starts = longer.filter(|start| state.iter_prefix(start).next().is_some()).collect();
+    }
+    let mut keys = starts.iter().flat_map(|start| state.iter_prefix(start)).map(|(key, _)| key);
+    keys.find(|key| classify(key).is_some_and(|(service, _)| service == name)).map(String::from)
 }
 
 fn registered_by(key: &str) -> Option<(&str, &str)> {

@@ -25,6 +25,8 @@ const MEMBERS_MISSING: Topic = Topic {
 };
 /// How long a restarted node may look for its members before that is worth a notice.
 const TIME_TO_REJOIN: Duration = Duration::from_secs(10);
+/// Each pass visits all groups. So timers cause the next one no sooner than this for each group, and many share it.
+const PAUSE_PER_GROUP: Duration = Duration::from_micros(250);
 
 /// All groups of one node.
 #[derive(Default)]
@@ -140,7 +142,9 @@ pub(crate) async fn refresh_groups<R: Runtime>(shared: Arc<Shared>, groups: Arc<
         let mut holding = Holding::Nobody;
         let mut is_inconclusive = false;
         let mut next = None;
+        let mut soonest = now;
         for tracker in groups.all() {
+            soonest += PAUSE_PER_GROUP;
             let list = tracker.last_list();
             for member in list.held() {
                 holding =
@@ -157,7 +161,7 @@ pub(crate) async fn refresh_groups<R: Runtime>(shared: Arc<Shared>, groups: Arc<
         }
 
         match next {
-            Some(next) => drop(by::<R, _>(shared.clock.system(next), woken).await),
+            Some(next) => drop(by::<R, _>(shared.clock.system(next.max(soonest)), woken).await),
             None => woken.await,
         }
         // Under steady writes this loop never waits. Yield, or it would starve the gossip loop, which shares the task.

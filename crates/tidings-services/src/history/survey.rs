@@ -118,6 +118,13 @@ impl Survey {
     pub(super) fn undrained(&self, member: &str) -> impl Iterator<Item = &SurveyedInstance> + use<'_> {
         self.of_member(member).iter().filter(|instance| is_meant_to_serve(instance.cause))
     }
+
+    /// Like [`undrained`](Survey::undrained), for one service.
+    pub(super) fn undrained_of(&self, member: &str, service: &str) -> impl Iterator<Item = &SurveyedInstance> {
+        let all = self.of_member(member);
+        let from = all.iter().skip(all.partition_point(|instance| *instance.service < *service));
+        from.take_while(move |it| *it.service == *service).filter(|instance| is_meant_to_serve(instance.cause))
+    }
 }
 
 pub(super) fn is_meant_to_serve(cause: Option<Cause>) -> bool {

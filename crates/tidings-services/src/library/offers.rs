@@ -13,7 +13,7 @@ use tracing::warn;
 use super::error::ServiceError;
 use super::node_slot::NodeSlot;
 use crate::catalogue::survey::MAX_REASON_CHARS;
-use crate::keys::{address_key, classify, drain_key, failing_key_of, is_loopback, parse_target};
+use crate::keys::{address_key, classify, drain_key, failing_key_of, find_key_of, is_loopback, parse_target};
 use crate::registry::ending::Ending;
 use crate::registry::registrations::Registrations;
 use crate::registry::{Change, Input, Scope, Source, check_count};
@@ -150,8 +150,7 @@ impl Publisher {
             return Ok(());
         }
         let own = self.cluster.member(self.cluster.name()).map(|own| own.state).unwrap_or_default();
-        let taken = own.iter().find(|(key, _)| classify(key).is_some_and(|(service, _)| service == name));
-        taken.map_or(Ok(()), |(key, _)| {
+        find_key_of(&own, name).map_or(Ok(()), |key| {
             let text =
                 format!("this program has set the key {key:?} itself; delete it, and let the offer publish {name:?}");
             Err(ServiceError::Taken(text))

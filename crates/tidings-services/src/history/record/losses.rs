@@ -133,7 +133,7 @@ impl Record {
             Some(known) if known.is_live() => known.has_shown_keys(now),
             _ => has_keys(member),
         };
-        are_keys_known && !survey.undrained(member).any(|instance| *instance.service == *service)
+        are_keys_known && survey.undrained_of(member, service).next().is_none()
     }
 
     /// Returns whether the catalogue no longer lists a lost service, and is not about to list it again.
@@ -146,8 +146,7 @@ impl Record {
         now: Millis,
     ) -> bool {
         for member in &loss.members {
-            let has_lapsed =
-                survey.undrained(member).any(|it| *it.service == *service && it.cause == Some(Cause::Lapsed));
+            let has_lapsed = survey.undrained_of(member, service).any(|it| it.cause == Some(Cause::Lapsed));
             let may_be_held = now.abs_diff(loss.at) < TIME_TO_HOLD && has_keys(member);
             let has_returned = self.members.get(&**member).is_some_and(Known::is_live);
             if (may_be_held || has_returned) && !has_lapsed {

@@ -146,13 +146,15 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) -> Infallibl
     let mut congestion_log = CongestionLog::default();
     let mut limits = LimitWarnings::default();
     let mut next_look = R::now();
+    let interval = shared.read(|node, _| node.config().gossip_interval);
+    let (mut last_calls, mut called_at) = (0, R::now());
     let mut held_iterations = 0;
     let mut has_slept = false;
     loop {
         // Register the listener before polling the core, so that no wake-up is missed.
         let woken = shared.wake.listen();
         let holds_overdue = held_iterations == 0 || (!has_slept && held_iterations < MAX_HELD_ITERATIONS);
-        let LoopWork { dials, datagrams, deadline, has_held_timers, is_busy, is_congested, throttled_for } =
+        let LoopWork { dials, datagrams, deadline, has_held_timers, calls, is_busy, is_congested, throttled_for } =
             shared.poll_work(holds_overdue);
         held_iterations = if has_held_timers { held_iterations + 1 } else { 0 };
 
@@ -165,6 +167,11 @@ async fn gossip_loop<R: Runtime>(shared: &Arc<Shared>, port: &Port) -> Infallibl
 
         let now = R::now();
         busy_log.note(now, is_busy, deadline);
+        if calls != last_calls {
+            (last_calls, called_at) = (calls, now);
+        } else if now.saturating_duration_since(called_at) > interval {
+            shared.uncalled.notify(1);
+        }
         if now >= next_look {
             next_look = now + LOOK_INTERVAL;
             log_limits(shared, &mut limits);

@@ -98,6 +98,8 @@ pub(crate) struct Shared {
     pub(crate) hook_watch: HookWatch,
     /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
     pub(crate) wake: Event,
+    /// Notified in each iteration of the gossip loop while no peer has opened an exchange for over a round.
+    pub(crate) uncalled: Event,
     /// Wakes the shared map's task when the inbox holds a message for it. `None`: the node has no shared map.
     map_wake: Option<Arc<Event>>,
     pub(crate) milestones: Milestones,
@@ -167,6 +169,8 @@ pub(crate) struct LoopWork {
     pub(crate) deadline: Option<Instant>,
     /// Timers are overdue and were not run.
     pub(crate) has_held_timers: bool,
+    /// The number of exchanges that peers have opened so far.
+    pub(crate) calls: u64,
     pub(crate) is_busy: bool,
     pub(crate) is_congested: bool,
     pub(crate) throttled_for: Option<Duration>,
@@ -200,6 +204,7 @@ impl Shared {
             names: settings.names,
             bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),
             wake: Event::new(),
+            uncalled: Event::new(),
             map_wake: settings.map_wake,
             milestones: Milestones::default(),
             arrival: Event::new(),
@@ -366,6 +371,7 @@ impl Shared {
             datagrams: std::mem::take(&mut core.datagrams),
             deadline: core.armed.map(|armed| self.clock.system(armed)),
             has_held_timers,
+            calls: core.node.stats().exchanges_accepted,
             is_busy: core.node.busy_since(now).is_some(),
             is_congested: core.node.congested_since(now).is_some(),
             throttled_for: core.node.throttled_since(now).map(|since| now.saturating_duration_since(since)),

@@ -47,8 +47,9 @@ impl<R: Runtime> Builder<R> {
     /// several interfaces do, [`start`](Builder::start) fails with an [`AdvertiseError`](crate::AdvertiseError) that lists
     /// the candidates. With `auto`, `start` waits up to 5 s for the seeds' names to resolve.
     ///
-    /// The node looks again every 2 s. If another address fits better, it moves there, as with
-    /// [`set_advertise_addr`](crate::Cluster::set_advertise_addr). If its own is gone and none fits, it logs a warning.
+    /// The node looks again every 2 s, or every 16 s while peers reach it. If another address fits better, it moves
+    /// there, as with [`set_advertise_addr`](crate::Cluster::set_advertise_addr). If its own is gone and none fits, it
+    /// logs a warning.
     ///
     /// ```
     /// # use tidings_driver::{Cluster, Runtime};

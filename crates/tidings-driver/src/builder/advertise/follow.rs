@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_lite::future::zip;
+use futures_lite::future::{or, zip};
 use tidings_core::{Address, ConfigError, Member};
 use tracing::{info, warn};
 
@@ -22,6 +22,8 @@ use crate::runtime::deadline::{after, by, next, within};
 /// How long a choice waits for the addresses of the seeds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// While peers keep calling, the address works, and the pause between polls is this many times as long.
+const PAUSES_WHILE_CALLED: u32 = 8;
 /// Listing addresses takes time, so a host with thousands, such as a node of Kubernetes, is polled less often.
 const POLL_DELAY_PER_ADDRESS: Duration = Duration::from_millis(10);
 /// How long a new choice must hold before the node moves. Addresses and routes are configured in several steps.
@@ -137,16 +139,27 @@ impl Follower {
                     self.take(&shared, choice).err().map(|error| error.to_string())
                 }
             };
+            let has_problem = problem.is_some();
             let problem = problem.map(|reason| format!("other hosts cannot dial this node at {advertised}: {reason}"));
             shared.notices.set(R::now(), UNUSABLE, problem);
 
             if self.seeds.lead_nowhere() && (polls.is_power_of_two() || polls.is_multiple_of(MAX_POLLS_PER_LOOKUP)) {
                 zip(self.seeds.resolve::<R>(), R::sleep(self.pause)).await;
             } else {
-                R::sleep(self.pause).await;
+                self.wait::<R>(&shared, has_problem).await;
             }
         }
         shared.notices.set(R::now(), UNUSABLE, None);
+    }
+
+    /// Waits until the next poll is due. Polling as often as a move needs would be a third of an idle node's work.
+    async fn wait<R: Runtime>(&self, shared: &Shared, has_problem: bool) {
+        let soonest = R::now() + self.pause;
+        // With longer rounds, the missing calls would show a move later than polls do.
+        if !has_problem && shared.read(|node, _| node.config().gossip_interval <= self.pause / 2) {
+            or(shared.uncalled.listen(), R::sleep(self.pause * PAUSES_WHILE_CALLED)).await;
+        }
+        R::sleep_until(soonest).await;
     }
 
     pub(super) fn poll<R: Runtime>(&mut self) -> Verdict {

@@ -10,6 +10,7 @@ mod one_way;
 mod presets;
 mod recovery;
 mod refusals;
+mod rest;
 mod returns;
 mod settings;
 mod storms;

@@ -34,6 +34,7 @@ use exchange::broadcasts::BroadcastRepair;
 use exchange::ended_fetch::EndedFetch;
 pub(crate) use exchange::key_values::MAX_REPLY_DATAGRAMS;
 pub(crate) use exchange::messages::Messenger;
+use exchange::rest::Rest;
 pub(crate) use exchange::step::{Opened, Progress, Step};
 use membership::{Membership, Moved};
 pub(crate) use membership::{Sender, WARM_UP_ROUNDS};
@@ -58,6 +59,7 @@ pub(crate) struct Tidings {
     #[cfg_attr(feature = "record", serde(rename = "inheritance"))]
     ended_fetch: EndedFetch,
     broadcast_repair: BroadcastRepair,
+    rest: Rest,
 }
 
 /// A member's hash together with its id.

@@ -255,6 +255,14 @@ impl Node {
             return Ok(self.exchanges.complete(via, None, None));
         }
 
+        // The process is awake now, so a round need not wake it again. News and offers do not count the members.
+        if message.kind == Kind::Open
+            && message.known > 0
+            && self.tidings.as_mut().is_some_and(|tidings| tidings.follow_call(&self.knowledge, at.now, from.hash))
+        {
+            self.next_round = self.next_round.min(at.now);
+        }
+
         let answered = self.note_first_answer(at, from, message);
         let step = self.next_step(at, via, from, message, state, answered).ok_or(Rejected::UnknownExchange)?;
         let acknowledged = self.acknowledged_version(message, state, answered);
@@ -397,6 +405,10 @@ impl Node {
             && let Some(tidings) = &self.tidings
         {
             answer.more |= is_kept;
+            // A dialler that shows its settings wants this node's. Only an answer proves whose they are.
+            if message.kind == Kind::Open && message.settings.if_known().is_some() {
+                answer.settings = self.knowledge.settings();
+            }
             // A watcher only asks to keep the connection.
             let answers_probe = message.kind == Kind::Probe && !message.more;
             Some(tidings.packet(&mut self.knowledge, at, answer, &step.versions, answers_probe))

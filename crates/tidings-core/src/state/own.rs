@@ -233,6 +233,8 @@ pub(crate) struct OwnState {
     state: Arc<NodeState>,
     /// The deletion deadlines of keys set with `Lifetime::For`.
     lifetimes: Timers<Arc<str>>,
+    /// Whether the state holds `LEFT_KEY`. Nearly every input asks.
+    has_left: bool,
     /// A key that `set` and `delete` leave as it is.
     pub(crate) pinned: Option<Arc<str>>,
     /// Whether the user's writes of the shared map's keys are refused. Only an endpoint sets it, and none is recorded.
@@ -319,13 +321,14 @@ impl OwnState {
     /// No `Lifetime::For` ends after it: members that hold the farewell look for no later write, and would miss the deletion.
     pub(crate) fn mark_left(&mut self, now: Instant) -> u64 {
         self.lifetimes = Timers::default();
+        self.has_left = true;
         let state = Arc::make_mut(&mut self.state);
         state.write(now, Arc::from(LEFT_KEY), Arc::from("1"), ValueStatus::Set, &mut Vec::new())
     }
 
     /// Returns whether this node has announced its leave.
     pub(crate) fn has_left(&self) -> bool {
-        self.state.get(LEFT_KEY).is_some()
+        self.has_left
     }
 
     /// Returns the earliest deadline of a key set with `Lifetime::For`.
@@ -424,10 +427,10 @@ impl OwnState {
             return Err(SetError::TooLargeForPacket { key: named(), bytes: packet_bytes, max: max_payload_size });
         }
 
-        let mut size = self.size_with(write);
-        if size.fits(Size::limit(limits)) || self.yielding_tombstones(write, limits).is_some() {
+        if self.has_room(write, Size::limit(limits)) || self.yielding_tombstones(write, limits).is_some() {
             return Ok(());
         }
+        let mut size = self.size_with(write);
         for yielding in self.yielding_to(key).iter().flatten() {
             // An urgent write counts no tombstone at all.
             if let Some(held) = self.state.get_versioned(yielding).filter(|held| held.is_readable() || !write.is_urgent)
@@ -456,7 +459,7 @@ impl OwnState {
     /// Protocol: `reserved-yields`.
     pub(crate) fn make_room(&mut self, now: Instant, write: Write<'_>, limits: &Limits, changes: &mut Vec<KeyChange>) {
         let room = Size::limit(limits);
-        if self.size_with(write).fits(room) {
+        if self.has_room(write, room) {
             return;
         }
         if let Some(version) = self.yielding_tombstones(write, limits) {
@@ -471,7 +474,7 @@ impl OwnState {
             }
             self.collect_early(now, self.state.max_version());
 
-            if self.size_with(write).fits(room) {
+            if self.has_room(write, room) {
                 return;
             }
         }
@@ -531,17 +534,30 @@ impl OwnState {
         groups
     }
 
+    /// Returns whether the key-value fits. Far from the limits, that needs no lookup of its key.
+    fn has_room(&self, write: Write<'_>, room: Size) -> bool {
+        self.size_with_new(write).fits(room) || self.size_with(write).fits(room)
+    }
+
     /// Returns the size that this state would have with the key-value.
-    fn size_with(&self, Write { key, value, .. }: Write<'_>) -> Size {
-        let mut size = Size { entries: self.state.entries() + 1, bytes: self.state.bytes() + entry_bytes(key, value) };
-        if let Some(held) = self.state.get_versioned(key) {
-            size.remove(key, &held.value);
+    fn size_with(&self, write: Write<'_>) -> Size {
+        let mut size = self.size_with_new(write);
+        if let Some(held) = self.state.get_versioned(write.key) {
+            size.remove(write.key, &held.value);
         }
         size
     }
 
+    /// Returns that size if the key is new.
+    fn size_with_new(&self, Write { key, value, .. }: Write<'_>) -> Size {
+        Size { entries: self.state.entries() + 1, bytes: self.state.bytes() + entry_bytes(key, value) }
+    }
+
     /// Checks this state for `invariants`. The error names the violated condition.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
+        if self.has_left != self.state.get(LEFT_KEY).is_some() {
+            return Err("has_left disagrees with the key-values");
+        }
         self.state.check()
     }
 }

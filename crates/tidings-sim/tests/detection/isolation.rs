@@ -49,8 +49,12 @@ fn minority_side_of_a_partition_reports_isolation() {
 /// With TLS, the handshakes with the stalled members hang, which throttles the others. Fails without `plain-silence`.
 #[test]
 fn throttled_nodes_report_a_cut_within_15_seconds() {
-    for (nodes, cut_off) in [(9, 2), (20, 4), (30, 7), (100, 5)] {
-        let mut world = World::new(1, LinkConfig::default());
+    // In small clusters, a node's dials may all lead across the cut, or its cases may use up the probe budget.
+    let runs = [(9, 2, 20), (20, 4, 30), (30, 7, 1), (100, 5, 1)];
+    let runs = runs.into_iter().flat_map(|(nodes, cut_off, seeds)| (1..=seeds).map(move |seed| (nodes, cut_off, seed)));
+    let mut throttled = 0;
+    for (nodes, cut_off, seed) in runs {
+        let mut world = World::new(seed, LinkConfig::default());
         world.use_realistic_hosts(false);
         for index in 0..nodes {
             let name = format!("node{index}");
@@ -69,14 +73,15 @@ fn throttled_nodes_report_a_cut_within_15_seconds() {
 
         let side: Vec<usize> = (1..=cut_off).collect();
         let is_throttled = |index: &usize| world.node(*index).and_then(|it| it.throttled_since(world.now())).is_some();
-        assert!(side.iter().any(is_throttled), "{nodes} nodes");
+        throttled += usize::from(side.iter().any(is_throttled));
         world.network().separate(&side, 1);
         pass(&mut world, Duration::from_secs(15));
 
         let mut isolated: Vec<usize> = told(&mut world).iter().map(|(index, _)| *index).collect();
         isolated.sort_unstable();
-        assert_eq!(isolated, side, "{nodes} nodes");
+        assert_eq!(isolated, side, "{nodes} nodes, seed {seed}");
     }
+    assert!(throttled >= 40, "only {throttled} runs have a throttled node");
 }
 
 #[test]

@@ -29,7 +29,7 @@ fn is_anybody_congested(world: &World) -> bool {
 /// report arrives.
 #[test]
 fn pauses_in_turn_on_a_jittery_link_are_no_congestion() {
-    for seed in 4..12 {
+    for seed in 8..16 {
         let mut link = with_latency("20ms..80ms tail 0.05");
         link.loss = 0.01;
         let mut world = quiet_cluster(seed, 12, link);

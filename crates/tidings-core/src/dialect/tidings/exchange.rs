@@ -6,6 +6,7 @@ pub(super) mod ended_fetch;
 mod hear;
 pub(super) mod key_values;
 pub(super) mod messages;
+pub(super) mod rest;
 pub(super) mod round;
 pub(super) mod step;
 
@@ -17,7 +18,6 @@ use bytes::Bytes;
 
 use crate::basics::protobuf::Fields;
 use crate::basics::time::Moment;
-use crate::config::settings::ReportedSettings;
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::messages::WIRE_OVERHEAD;
@@ -72,7 +72,7 @@ impl Tidings {
         let has_settings = introduces_self
             || (message.kind == Kind::Answer && message.more)
             || message.counter.is_multiple_of(SETTINGS_ONE_IN);
-        let settings = if has_settings { knowledge.settings() } else { ReportedSettings::default() };
+        let settings = if has_settings { knowledge.settings() } else { message.settings };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
 
         let mut extras = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
@@ -117,6 +117,8 @@ impl Tidings {
                 message.report = Some(Report::of(target, is_alive, then, at.now));
             }
             Purpose::Keep(_) => message.more = true,
+            // At rest, two members meet too seldom to leave an exchange of settings to chance.
+            Purpose::Round(member) if self.rest.turn == Some(member) => message.settings = knowledge.settings(),
             Purpose::Restart(successor) => message.wants.push(successor),
             Purpose::Fetch(owner) => self.replicator(knowledge, at).ask_for_short(owner, &mut message),
             // The farewell is this node's last key-value. Earlier ones would leave no room for it.

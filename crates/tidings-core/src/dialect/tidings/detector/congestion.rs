@@ -203,7 +203,7 @@ impl Congestion {
         self.lost_at = Some(now);
     }
 
-    /// Records that several members do not answer. Unless the link also shows signs of being full, they are gone or cut
+    /// Records that most members are silent. Unless the link also shows signs of being full, they are gone or cut
     /// off, and this node stops holding back. Otherwise the dials to them would keep its window full.
     ///
     /// Protocol: `plain-silence`.

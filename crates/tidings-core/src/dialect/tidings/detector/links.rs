@@ -71,7 +71,7 @@ impl Links {
     }
 
     /// Returns whether so many exchanges fail that this node may miss news.
-    pub(super) fn is_lossy(&self) -> bool {
+    pub(crate) fn is_lossy(&self) -> bool {
         self.failure_ratio() > LOSSY
     }
 

@@ -17,6 +17,9 @@ const UNREACHABLE_AFTER: u8 = 3;
 /// If no peer has answered for this many rounds while peers still call, this node concludes that it can dial no member.
 const MAX_UNANSWERED_ROUNDS: u8 = 6;
 
+/// From this many unanswered rounds until that conclusion, this node also dials its last caller.
+const CALL_BACK_ROUNDS: u8 = 3;
+
 /// A member that has called this many times, once per round, is a regular caller and is missed when it stops.
 const MIN_REGULAR_CALLS: u8 = 8;
 
@@ -39,8 +42,8 @@ const SMOOTHING_DIVISOR: u32 = 8;
 pub(crate) struct OneWay {
     /// The live members that have not answered lately, or that are expected to call.
     callers: BTreeMap<NodeHash, Caller>,
-    /// When a member last called.
-    called_at: Option<Instant>,
+    /// When a member last called, and which.
+    last_call: Option<(Instant, NodeHash)>,
     /// The number of rounds that began since a peer last answered this node.
     unanswered_rounds: u8,
 }
@@ -136,7 +139,7 @@ impl OneWay {
 
     /// Records that a member has opened an exchange with this node.
     pub(super) fn called(&mut self, now: Instant, by: NodeHash, interval: Duration) {
-        self.called_at = Some(now);
+        self.last_call = Some((now, by));
         if let Some(caller) = self.callers.get_mut(&by) {
             caller.called(now, interval);
         }
@@ -211,7 +214,13 @@ impl OneWay {
     /// Returns whether a member has called lately. If so, this node is not cut off, even if its own dials go
     /// unanswered.
     pub(super) fn is_called(&self, now: Instant, interval: Duration) -> bool {
-        self.called_at.is_some_and(|at| now.saturating_duration_since(at) <= interval * MIN_SILENT_ROUNDS)
+        self.last_call.is_some_and(|(at, _)| now.saturating_duration_since(at) <= interval * MIN_SILENT_ROUNDS)
+    }
+
+    /// Returns the last caller, if this node is about to conclude that it can dial no member.
+    pub(super) fn to_call_back(&self, now: Instant, interval: Duration) -> Option<NodeHash> {
+        let is_due = (CALL_BACK_ROUNDS..MAX_UNANSWERED_ROUNDS).contains(&self.unanswered_rounds);
+        self.last_call.filter(|_| is_due && self.is_called(now, interval)).map(|(_, caller)| caller)
     }
 
     /// Returns whether peers can dial this node although it can dial none of them.

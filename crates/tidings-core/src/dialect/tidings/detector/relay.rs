@@ -58,9 +58,14 @@ impl Prober<'_> {
         self.want_for_case(dial, expects_refusal);
 
         // A node that cannot afford the probe reports its own last failed one. Otherwise, if all nodes spent their
-        // allowance on their own cases, no case would ever get a second node's confirmation.
+        // allowance or their budget on their own cases, no case would ever get a second node's confirmation.
         let case = self.detection.doubts.case(target).filter(|case| case.unanswered() > 1)?;
-        let is_spent = self.pace(None).is_cpu_starved && !self.knowledge.pacer.admits(self.at.now, Priority::Relay);
+        let (pacer, now) = (&self.knowledge.pacer, self.at.now);
+        let is_spent = if self.pace(None).is_cpu_starved {
+            !pacer.admits(now, Priority::Relay)
+        } else {
+            pacer.holds_back_probes(now)
+        };
         is_spent.then(|| Report::of(target, false, case.own_failed_at, self.at.now))
     }
 

@@ -1,6 +1,9 @@
 //! Sends the probes that show this node's [reach](super::reach).
 
+use core::time::Duration;
+
 use crate::dialect::tidings::view::{Among, NEVER, View};
+use crate::status::snapshot::Liveness;
 use crate::wire::tidings::NodeHash;
 
 use super::Prober;
@@ -16,15 +19,18 @@ const SAMPLED_PER_ROUND: usize = 16;
 /// The number of members that a busy node probes in each round. It samples only to learn that it is no longer cut off.
 const SAMPLED_WHILE_BUSY: usize = 2;
 
-/// With this many members in doubt, this node checks whether a full link still explains their silence.
-const MIN_SILENT: usize = 2;
+/// A member that was seen alive within this time may be on this node's side of a cut.
+const LATELY: Duration = Duration::from_secs(4);
+
+/// The most members that a round examines for that.
+const MAX_EXAMINED: usize = 64;
 
 impl Prober<'_> {
     /// Probes random members while this node may be cut off. Called once per round.
     ///
     /// Protocol: `reach-sample`.
     pub(crate) fn sample_reach(&mut self) {
-        if self.detection.doubts.undecided_len() >= MIN_SILENT {
+        if self.detection.doubts.undecided_len() > 0 && self.has_seen_few() {
             self.detection.congestion.note_silence(self.at.now);
         }
 
@@ -54,6 +60,14 @@ impl Prober<'_> {
             self.detection.reach.probed(hash);
             self.probe_once(hash, &id);
         }
+    }
+
+    /// Returns whether the members that were seen lately, with this node, are under a quarter of the live and the dead.
+    fn has_seen_few(&self) -> bool {
+        let live = self.knowledge.members.with_liveness(Liveness::Live).take(MAX_EXAMINED);
+        let seen = live.filter(|(_, peer)| peer.silence(self.at.now) < LATELY).count();
+        let dead = self.view().dead(self.knowledge).take(4 * MAX_EXAMINED).count();
+        4 * (seen + 1) < self.membership.table.live() + dead
     }
 
     /// Returns whether the cluster is large, and half of the next members are suspect or lately dead.

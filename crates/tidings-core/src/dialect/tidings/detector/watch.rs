@@ -6,6 +6,7 @@ use core::time::Duration;
 use crate::basics::id::NodeId;
 use crate::basics::time::LastSeen;
 use crate::dialect::tidings::MemberRef;
+use crate::dialect::tidings::membership::is_wanted;
 use crate::dialect::tidings::view::{RANDOM_ROUNDS, UNREACHABLE_ONE_IN};
 use crate::exchange::{Priority, Purpose};
 use crate::members::Peer;
@@ -143,6 +144,17 @@ impl Prober<'_> {
                 let next = self.view().answering_successor(self.knowledge, hash, 0);
                 self.ask_about(hash, next);
             }
+        }
+    }
+
+    /// Dials the last caller if no member has answered lately. On the small side of a cut, all other dials may lead across
+    /// it. This node would then take the cut for a firewall of its own, and open no cases.
+    pub(crate) fn call_back(&mut self) {
+        if let Some(hash) = self.detection.one_way.to_call_back(self.at.now, self.knowledge.config.gossip_interval)
+            && let Some((id, peer)) = self.membership.member(self.knowledge, hash)
+            && is_wanted(&self.knowledge.config, id, peer)
+        {
+            self.want(Dial::to(id, Purpose::News(hash)).with(Priority::Vital));
         }
     }
 

@@ -65,12 +65,17 @@ impl Tidings {
         }
         self.membership.expire_obituaries(knowledge, at.now);
 
-        let count = self.exchanges_of_round(knowledge, at);
+        let takes_turns = self.takes_turns(knowledge, at.now);
+        let count = if takes_turns { 1 } else { self.exchanges_of_round(knowledge, at) };
         // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
         let has_peers = self.call_members(knowledge, at, count, UNREACHABLE_ONE_IN)
             || (self.detection.one_way.has_unreachable() && self.call_members(knowledge, at, 1, 1));
+        if takes_turns {
+            self.call_in_turn(knowledge, at.now, further_exchanges(knowledge));
+        }
         self.call_former_watcher(knowledge, at);
         self.follow_lead(knowledge, at);
+        self.prober(knowledge, at).call_back();
         self.prober(knowledge, at).try_dead();
         self.prober(knowledge, at).sample_reach();
         self.prober(knowledge, at).try_next_unreachable();
@@ -107,15 +112,14 @@ impl Tidings {
     ///
     /// Protocol: `random-exchanges`.
     fn exchanges_of_round(&self, knowledge: &mut Knowledge, at: Moment) -> usize {
-        let count = knowledge.config.gossip_count;
         // Fingerprints differ for a moment with each join or leave. Further exchanges would find nothing.
         let is_healthy = self.detection.doubts.undecided_len() == 0 && !self.detection.links.loses_much();
         let follows_surge = self.membership.has_joined() && self.news.is_surge(at.now);
         let has_caught_up = is_healthy && (follows_surge || self.membership.is_up_to_date(knowledge));
         if !self.membership.is_quiet(knowledge) && !has_caught_up && !self.detection.congestion.is_throttled(at.now) {
-            return count;
+            return knowledge.config.gossip_count;
         }
-        let random = count.saturating_sub(1).max(1);
+        let random = further_exchanges(knowledge);
         let rounds_up = knowledge.random.chance(random % RANDOM_ROUNDS, RANDOM_ROUNDS);
         1 + random / RANDOM_ROUNDS + usize::from(rounds_up)
     }
@@ -333,6 +337,11 @@ impl Tidings {
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(priority));
         }
     }
+}
+
+/// Returns how many exchanges a quiet node opens now and then, beside its call to the next member.
+fn further_exchanges(knowledge: &Knowledge) -> usize {
+    knowledge.config.gossip_count.saturating_sub(1).max(1)
 }
 
 /// Dials new challengers whose reports were too old to count, and returns how many. In a large cluster, the sweep would

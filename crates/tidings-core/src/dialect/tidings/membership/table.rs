@@ -121,7 +121,7 @@ impl Row {
 const MAX_ROWS_SCANNED: usize = 2_048;
 
 /// A slice has about this many live members at most.
-const MEMBERS_PER_SLICE: usize = 256;
+pub(in super::super) const MEMBERS_PER_SLICE: usize = 256;
 
 /// Returns the live nodes among the first `MAX_ROWS_SCANNED` rows.
 fn live<'a>(rows: impl Iterator<Item = (&'a NodeHash, &'a Row)>) -> impl Iterator<Item = (NodeHash, &'a NodeId)> {

@@ -129,7 +129,7 @@ impl Changes {
     /// Returns whether so few owners have changed that offers carry the key-values themselves.
     ///
     /// Protocol: `lone-writes`.
-    pub(super) fn are_lone(&self) -> bool {
+    pub(in super::super) fn are_lone(&self) -> bool {
         self.of.len() <= MAX_LONE_OWNERS
     }
 

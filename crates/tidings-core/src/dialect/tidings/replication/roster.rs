@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 
 use crate::basics::id::Run;
-use crate::dialect::tidings::membership::table::Table;
+use crate::dialect::tidings::membership::table::{MEMBERS_PER_SLICE, Table};
 use crate::wire::tidings::{Lists, MAX_LIST_ITEMS, NodeHash, Slice};
 
 /// A member of a slice, and the version up to which this node holds its key-values.
@@ -41,7 +41,7 @@ pub(in super::super) struct Roster {
 impl Roster {
     /// Lists the members of `slice`, to be named by place.
     pub(super) fn of(table: &Table, slice: Slice) -> Roster {
-        let mut replicas = Vec::with_capacity(table.slice(slice).take(MAX_LIST_ITEMS).count());
+        let mut replicas = Vec::with_capacity(table.live().min(MEMBERS_PER_SLICE));
         for (hash, run, version) in table.slice(slice).take(MAX_LIST_ITEMS) {
             replicas.push(Replica { hash, run, version });
         }

@@ -1,0 +1,107 @@
+//! Makes the rounds of a node at rest cheap: it wakes up less often, and opens fewer exchanges.
+
+use core::mem::take;
+use core::time::Duration;
+
+use crate::basics::time::Instant;
+use crate::dialect::tidings::Tidings;
+use crate::dialect::tidings::membership::{MAX_NEIGHBOURS_SCANNED, is_wanted};
+use crate::exchange::Purpose;
+use crate::knowledge::Knowledge;
+use crate::pacer::{Bucket, Dial};
+use crate::wire::tidings::NodeHash;
+
+/// A node at rest opens each of its further exchanges (`gossip_count` minus one) once in this many rounds.
+const RESTING_ROUNDS: usize = 20;
+
+/// What a node at rest remembers between rounds.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(in super::super) struct Rest {
+    /// The member that has had the last turn.
+    pub(super) turn: Option<NodeHash>,
+    /// The turns that are due, in parts of `RESTING_ROUNDS`.
+    owed: usize,
+    /// Each round adds a little less than an interval, so no caller can make rounds more than a fifteenth more frequent.
+    rounds: Bucket,
+    /// Whether a call has brought the next round forward.
+    follows_call: bool,
+    /// Whether the rounds are still in step with those of a caller.
+    is_in_step: bool,
+}
+
+impl Tidings {
+    /// Returns whether tables agree, nobody writes, all members answer, and no node is short of processor time.
+    fn is_resting(&self, knowledge: &Knowledge, now: Instant) -> bool {
+        let detection = &self.detection;
+        self.membership.is_quiet(knowledge)
+            && !self.replication.changes.has_any()
+            && detection.doubts.undecided_len() == 0
+            && !detection.links.is_lossy()
+            && !detection.one_way.has_unreachable()
+            && !detection.busy.has_any()
+            && !knowledge.pacer.is_busy(now)
+    }
+
+    /// Notes the call of a member's round, and returns whether this node's next round is to begin now. The member with
+    /// the lowest hash follows nobody, or the rounds would chase each other around the ring.
+    ///
+    /// Protocol: `follow-call`.
+    pub(crate) fn follow_call(&mut self, knowledge: &Knowledge, now: Instant, caller: NodeHash) -> bool {
+        let own = self.membership.own;
+        let is_followed = caller < own
+            && self.rest.rounds.opens_at(knowledge.config.gossip_interval * 13 / 16) <= now
+            && self.membership.table.predecessors(own, 1).any(|(hash, _)| hash == caller)
+            && self.is_resting(knowledge, now)
+            && !self.has_accused();
+        self.rest.follows_call |= is_followed;
+        self.rest.is_in_step |= is_followed;
+        is_followed
+    }
+
+    /// Counts a round, and returns the time until the next.
+    pub(crate) fn pace_round(&mut self, knowledge: &mut Knowledge, now: Instant) -> Duration {
+        let interval = knowledge.config.gossip_interval;
+        self.rest.rounds.add(now, interval * 15 / 16, interval * 2);
+        if take(&mut self.rest.follows_call) {
+            // The next call should come before the timer.
+            interval + interval / 10
+        } else if (self.has_accused() || !self.replication.changes.are_lone()) && take(&mut self.rest.is_in_step) {
+            // Rounds dial the dead, and stand in for the offers of steady writers. Both work best if evenly spread.
+            knowledge.random.within(interval)
+        } else {
+            interval
+        }
+    }
+
+    fn has_accused(&self) -> bool {
+        self.detection.doubts.accused().next().is_some()
+    }
+
+    /// Returns whether this round calls members in turn instead of random ones. Kept connections lead only to partners.
+    pub(super) fn takes_turns(&self, knowledge: &Knowledge, now: Instant) -> bool {
+        self.is_resting(knowledge, now) && !knowledge.pool.partners.are_used()
+    }
+
+    /// Queues the further exchanges of a round at rest. They go to all members in turn, because a member that can dial
+    /// nobody takes a long gap between them for a death. Random draws at this rate would leave such gaps.
+    ///
+    /// Protocol: `random-exchanges`.
+    pub(super) fn call_in_turn(&mut self, knowledge: &mut Knowledge, now: Instant, per_round: usize) {
+        let own = self.membership.own;
+        let owed = self.rest.owed.saturating_add(per_round);
+        self.rest.owed = owed % RESTING_ROUNDS;
+        for _ in 0..owed / RESTING_ROUNDS {
+            let successor = self.view().successor(knowledge).map(|(hash, _)| hash);
+            let mut next = self.membership.table.successors(self.rest.turn.unwrap_or(own), MAX_NEIGHBOURS_SCANNED);
+            let wanted = next.find(|(hash, id)| {
+                self.rest.turn = Some(*hash);
+                Some(*hash) != successor
+                    && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
+            });
+            if let Some((hash, id)) = wanted {
+                knowledge.pacer.want(now, Dial::to(id, Purpose::Round(hash)));
+            }
+        }
+    }
+}

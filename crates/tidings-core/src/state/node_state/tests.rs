@@ -5,7 +5,8 @@ use alloc::string::{String, ToString};
 use alloc::vec;
 
 use super::*;
-use crate::state::ENTRY_OVERHEAD;
+use crate::config::limits::Limits;
+use crate::state::{Claim, ENTRY_OVERHEAD, KeyValueUpdate};
 use crate::testing::{deleted, fading, secs, set};
 
 mod model;

@@ -267,7 +267,10 @@ impl DataDir {
         loop {
             self.review_lapses(registrations);
             let began = Instant::now();
-            self.sync().await;
+            // Regular jobs would keep the pool's threads from ending.
+            if !self.is_current() || self.directory.health.needs_probe() {
+                self.sync().await;
+            }
 
             // Leave a slow disk to the writes for half of the time.
             let pause = began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE);
@@ -291,10 +294,13 @@ impl DataDir {
 
     /// Stores the pending changes now, unless the disk is too slow.
     pub(super) async fn flush(&self) {
-        let is_current = lock(&self.directory.table).pending(Now::read()).is_empty();
-        if !is_current && timeout(FLUSH_TIMEOUT, self.sync()).await.is_err() {
+        if !self.is_current() && timeout(FLUSH_TIMEOUT, self.sync()).await.is_err() {
             warn!("data_dir has not caught up within {FLUSH_TIMEOUT:?}; the agent does not wait for it");
         }
+    }
+
+    fn is_current(&self) -> bool {
+        lock(&self.directory.table).pending(Now::read()).is_empty()
     }
 
     async fn sync(&self) {

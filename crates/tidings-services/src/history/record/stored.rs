@@ -106,6 +106,16 @@ impl Record {
         keys
     }
 
+    /// Returns whether [`take_changes`](Record::take_changes) would find any.
+    #[must_use]
+    pub fn has_changes(&self) -> bool {
+        self.has_overflowed || self.count_changes() > 0
+    }
+
+    fn count_changes(&self) -> usize {
+        self.changed.len() + self.member_rows.changed.len() + self.instance_rows.changed.len()
+    }
+
     /// Returns the keys whose entries have changed since the last call, or `None` if any may have.
     pub fn take_changes(&mut self) -> Option<Vec<Key>> {
         let mut keys = Vec::from_iter(take(&mut self.changed));
@@ -115,7 +125,7 @@ impl Record {
     }
 
     pub(super) fn bound_changes(&mut self) {
-        if self.changed.len() + self.member_rows.changed.len() + self.instance_rows.changed.len() > MAX_CHANGES {
+        if self.count_changes() > MAX_CHANGES {
             self.take_changes();
             self.has_overflowed = true;
         }

@@ -80,11 +80,15 @@ impl HistoryFile {
         *lock(&self.state) = state;
         let _ = stored.send(record);
 
-        let mut pause = WRITE_INTERVAL;
+        let (mut pause, mut is_stored) = (WRITE_INTERVAL, false);
         loop {
             sleep(pause).await;
+            // Regular jobs would keep the pool's threads from ending.
+            if is_stored && !history.record().has_changes() {
+                continue;
+            }
             let began = Instant::now();
-            let is_stored = Arc::clone(&self).store(history.clone()).await;
+            is_stored = Arc::clone(&self).store(history.clone()).await;
             // A slow disk is needed for the keys.
             pause = if is_stored { began.elapsed() * 4 } else { pause * 2 }.clamp(WRITE_INTERVAL, MAX_RETRY_INTERVAL);
         }

@@ -26,21 +26,25 @@ pub fn slow_links<R>(cluster: &Cluster<R>, now: Instant) -> Option<Warning> {
         return None;
     }
 
-    let mut measured = 0;
+    let mut fast = 0;
     let mut slow = Vec::new();
     let mut is_still_slow = false;
     for member in cluster.snapshot().live().filter(|member| member.busy_for.is_none()) {
         let Some(round_trip) = member.contact.round_trip else { continue };
         let mut latest = exchanges.iter().rev().filter(|exchange| is_answered_by(exchange, member));
         let Some(shortest) = shortest_duration(latest.clone()) else { continue };
+        let Some(last) = latest.next() else { continue };
 
-        measured += 1;
         let shortest = shortest.min(round_trip);
         if shortest > limit {
             slow.push(shortest);
-            is_still_slow |= latest.next().is_some_and(|exchange| now < exchange.ended + RECENT);
+            is_still_slow |= now < last.ended + RECENT;
+        } else if last.duration <= limit {
+            // A node at rest seldom dials most members, so earlier answers may be from before the link became slow.
+            fast += 1;
         }
     }
+    let measured = slow.len() + fast;
     if !is_still_slow || slow.len() * 4 < measured {
         return None;
     }

@@ -38,7 +38,11 @@ step_fleet() {
     run cargo test --locked --manifest-path "$bench" --test fleet -- --ignored
 }
 
-# The processor time of each call and route, at 1, 10 and 100 times a usual size.
+# The processor time of each call and route, at 1, 10 and 100 times a usual size. Python's package is not optimised,
+# so only its growth counts.
 step_growth() {
-    operations_in_release growth
+    local environment=$target/growth wheel
+    wheel=$(wheel_in_new_environment "$environment")
+    run "$environment/bin/pip" install --quiet "$wheel"
+    operations_in_release growth --python "$environment/bin/python"
 }

@@ -35,7 +35,10 @@ impl Node {
     /// rounds are not made up for.
     pub(super) fn run_round(&mut self, at: Moment) {
         let interval = self.knowledge.config.gossip_interval;
-        self.next_round += self.tidings.as_mut().map_or(interval, |it| it.pace_round(&mut self.knowledge, at.now));
+        self.next_round = match &mut self.tidings {
+            Some(tidings) => tidings.pace_round(&mut self.knowledge, self.next_round, at.now),
+            None => self.next_round + interval,
+        };
         if self.next_round <= at.now {
             self.next_round = at.now + interval;
         }

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::basics::time::Instant;
 use crate::dialect::tidings::Tidings;
-use crate::dialect::tidings::membership::{MAX_NEIGHBOURS_SCANNED, is_wanted};
+use crate::dialect::tidings::membership::{MAX_NEIGHBOURS_SCANNED, WARM_UP_ROUNDS, is_wanted};
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::pacer::{Bucket, Dial};
@@ -13,6 +13,10 @@ use crate::wire::tidings::NodeHash;
 
 /// A node at rest opens each of its further exchanges (`gossip_count` minus one) once in this many rounds.
 const RESTING_ROUNDS: usize = 20;
+
+/// Rounds in step take their processor time all at once, which starves nodes that share a small quota. And a node that
+/// follows calls has fewer timers to show it that it stalls. So after starvation, it follows none for this long.
+const PAUSE_AFTER_STARVATION: Duration = Duration::from_secs(600);
 
 /// What a node at rest remembers between rounds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,6 +32,8 @@ pub(in super::super) struct Rest {
     follows_call: bool,
     /// Whether the rounds are still in step with those of a caller.
     is_in_step: bool,
+    /// Before this, no call is followed.
+    paused_until: Instant,
 }
 
 impl Tidings {
@@ -39,8 +45,11 @@ impl Tidings {
             && detection.doubts.undecided_len() == 0
             && !detection.links.is_lossy()
             && !detection.one_way.has_unreachable()
-            && !detection.busy.has_any()
-            && !knowledge.pacer.is_busy(now)
+            && !self.sees_starvation(knowledge, now)
+    }
+
+    fn sees_starvation(&self, knowledge: &Knowledge, now: Instant) -> bool {
+        self.detection.busy.has_any() || knowledge.pacer.is_busy(now)
     }
 
     /// Notes the call of a member's round, and returns whether this node's next round is to begin now. The member with
@@ -50,6 +59,7 @@ impl Tidings {
     pub(crate) fn follow_call(&mut self, knowledge: &Knowledge, now: Instant, caller: NodeHash) -> bool {
         let own = self.membership.own;
         let is_followed = caller < own
+            && self.rest.paused_until <= now
             && self.rest.rounds.opens_at(knowledge.config.gossip_interval * 13 / 16) <= now
             && self.membership.table.predecessors(own, 1).any(|(hash, _)| hash == caller)
             && self.is_resting(knowledge, now)
@@ -59,19 +69,27 @@ impl Tidings {
         is_followed
     }
 
-    /// Counts a round, and returns the time until the next.
-    pub(crate) fn pace_round(&mut self, knowledge: &mut Knowledge, now: Instant) -> Duration {
+    /// Counts the round that was `due`, and returns when the next one is.
+    pub(crate) fn pace_round(&mut self, knowledge: &mut Knowledge, due: Instant, now: Instant) -> Instant {
         let interval = knowledge.config.gossip_interval;
         self.rest.rounds.add(now, interval * 15 / 16, interval * 2);
         if take(&mut self.rest.follows_call) {
             // The next call should come before the timer.
-            interval + interval / 10
-        } else if (self.has_accused() || !self.replication.changes.are_lone()) && take(&mut self.rest.is_in_step) {
-            // Rounds dial the dead, and stand in for the offers of steady writers. Both work best if evenly spread.
-            knowledge.random.within(interval)
-        } else {
-            interval
+            return due + interval + interval / 10;
         }
+
+        // A process that is starved only while it starts need not pause.
+        let is_starved = knowledge.pacer.is_busy(now) && knowledge.rounds >= WARM_UP_ROUNDS;
+        if is_starved || (self.rest.is_in_step && self.sees_starvation(knowledge, now)) {
+            self.rest.paused_until = now + PAUSE_AFTER_STARVATION;
+        }
+        // Rounds dial the dead, and stand in for the offers of steady writers. Both work best if evenly spread.
+        let needs_spread = now < self.rest.paused_until || self.has_accused() || !self.replication.changes.are_lone();
+        if !(self.rest.is_in_step && needs_spread) {
+            return due + interval;
+        }
+        self.rest.is_in_step = false;
+        now + knowledge.random.within(interval)
     }
 
     fn has_accused(&self) -> bool {
@@ -91,7 +109,7 @@ impl Tidings {
         let own = self.membership.own;
         let owed = self.rest.owed.saturating_add(per_round);
         self.rest.owed = owed % RESTING_ROUNDS;
-        for _ in 0..owed / RESTING_ROUNDS {
+        for _ in 0..self.membership.table.live().min(owed / RESTING_ROUNDS) {
             let successor = self.view().successor(knowledge).map(|(hash, _)| hash);
             let mut next = self.membership.table.successors(self.rest.turn.unwrap_or(own), MAX_NEIGHBOURS_SCANNED);
             let wanted = next.find(|(hash, id)| {

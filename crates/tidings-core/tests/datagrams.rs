@@ -384,7 +384,10 @@ fn unproven_address_gets_no_amplified_reply() {
     let mut net = Net::new(3, |_| true);
     // Somebody holds a question back, so that it is new to its reader, and sends it from another's address.
     net.rules.arrives = |_, _| false;
-    net.run_for(Duration::from_secs(1));
+    // Soon afterwards, the dialler would repeat it over a connection.
+    while net.rules.datagrams.is_empty() {
+        net.run_for(Duration::from_millis(10));
+    }
     let victim: SocketAddr = "10.9.9.9:53".parse().expect("an address");
     let mut challenges = 0;
     for (_, to, datagram) in net.rules.datagrams.clone() {

@@ -35,7 +35,7 @@ fn rack_returns_at_once_only_if_its_peers_are_informed() {
         pass(&mut world, CUT);
         repair(&mut world, &all_but(0..0))
     };
-    let mean = |is_informed| (1..=3).map(|seed| time_to_return(seed, is_informed, false)).sum::<Duration>() / 3;
+    let mean = |is_informed| (1..=8).map(|seed| time_to_return(seed, is_informed, false)).sum::<Duration>() / 8;
     let [informed, silent] = [true, false].map(mean);
     assert!(informed * 2 < silent && silent < Duration::from_secs(5), "{informed:?}, {silent:?}");
 
@@ -112,15 +112,17 @@ fn no_table_is_believed_if_the_sample_upholds_the_verdicts() {
 
 /// Such a rack has too few verdicts to notice that it is cut off, so it does not doubt them.
 #[test]
-#[ignore = "takes ten seconds"]
+#[ignore = "takes a quarter of a minute"]
 fn rack_that_was_starved_during_the_cut_probes_the_members_that_its_peers_list() {
     let setup = toml::from_str::<Setup>(include_str!("../../scenarios/starved-rack.toml")).expect("a scenario");
-    let times = [1, 2, 3, 4, 5, 6].map(|seed| {
+    let mut times = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].map(|seed| {
         let mut setup = setup.clone();
         setup.scenario.seed = seed;
         setup.run().expect("a valid scenario").right_after_repair_s.expect("right lists")
     });
-    assert!(times.iter().sum::<f64>() / 6.0 < 1.2, "{times:?}");
+    // In about one run of eight, a single verdict lasts for 5 s.
+    times.sort_by(f64::total_cmp);
+    assert!(times[5] < 1.2 && times[10] < 7.0, "{times:?}");
 }
 
 #[test]

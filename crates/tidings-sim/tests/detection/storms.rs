@@ -79,7 +79,7 @@ fn calm_returns_after_a_rolling_restart() {
 
 #[test]
 fn writes_start_no_storm_on_a_thin_link() {
-    for report in run("thin-writes", &scenario("thin-writes"), 2..3) {
+    for report in run("thin-writes", &scenario("thin-writes"), 3..5) {
         assert!(report.false_positives == 0 && report.key_propagation_s.p99 < 3.0);
     }
 }

@@ -398,6 +398,7 @@ impl Node {
         let stopped_at = Moment { now: before, active: self.clock.at(before) };
         if self.clock.notice(self.now, expected, tolerance) {
             self.knowledge.stats.pauses += 1;
+            self.input_gaps.paused(before, self.now);
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
             self.exchanges.extend_deadlines_to(self.clock.at(self.now) + MIN_PAUSE);
             let at = self.last_moment();

@@ -1,6 +1,7 @@
 //! Estimates how long a packet may have waited while this process was paused.
 
 use alloc::collections::VecDeque;
+use core::ops::Range;
 use core::time::Duration;
 
 use crate::basics::time::Instant;
@@ -18,6 +19,8 @@ pub(crate) struct InputGaps {
     gaps: VecDeque<(Instant, Instant)>,
     /// When this node asked the latest question whose answer it has read. Packets that are still queued came after that.
     read_up_to: Instant,
+    /// The start of the latest series of pauses, and the end of the time for the backlog after its last one.
+    pauses: Range<Instant>,
 }
 
 /// The time allowed for working off the backlog after a gap.
@@ -37,16 +40,23 @@ impl InputGaps {
         }
     }
 
+    /// Records that this process was paused from `began` until `now`.
+    pub(crate) fn paused(&mut self, began: Instant, now: Instant) {
+        let start = if began < self.pauses.end { self.pauses.start } else { began };
+        self.pauses = start..now + BACKLOG_TIME;
+    }
+
     /// Records that this node has read the answer to a question that it sent at `asked_at`.
     pub(crate) fn answer_read(&mut self, asked_at: Instant) {
         self.read_up_to = self.read_up_to.max(asked_at);
     }
 
     /// Returns the longest time that an input arriving now may have been queued. A node that has been busy since
-    /// `busy_since` may not have worked off its backlog at all.
+    /// `busy_since`, or has hardly run between its pauses, may not have worked off its backlog at all.
     pub(crate) fn longest_wait(&self, now: Instant, busy_since: Option<Instant>) -> Duration {
         let since = self.gaps.front().map_or(now, |(start, _)| *start);
-        let backlog_since = busy_since.map_or(now, |busy_since| busy_since.max(self.read_up_to));
+        let behind_since = busy_since.or(self.pauses.contains(&now).then_some(self.pauses.start));
+        let backlog_since = behind_since.map_or(now, |since| since.max(self.read_up_to));
         now.saturating_duration_since(since.min(backlog_since)) + MIN_GAP * 2
     }
 }
@@ -91,6 +101,18 @@ mod tests {
         assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(20) + MIN_GAP * 2);
         input_gaps.answer_read(secs(55));
         assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(5) + MIN_GAP * 2);
+    }
+
+    #[test]
+    fn backlog_dates_from_the_first_of_several_pauses() {
+        let mut input_gaps = InputGaps::default();
+        for start in [10, 20, 30] {
+            input_gaps.input(secs(start), secs(start + 10));
+            input_gaps.paused(secs(start), secs(start + 10));
+        }
+        assert_eq!(input_gaps.longest_wait(secs(40), None), Duration::from_secs(30) + MIN_GAP * 2);
+        input_gaps.input(secs(44) - TENTH, secs(44));
+        assert_eq!(input_gaps.longest_wait(secs(44), None), MIN_GAP * 2, "it has caught up");
     }
 
     #[test]

@@ -194,7 +194,7 @@ fn live_member_refusing_connections_is_suspected_at_most_once() {
         };
         if is_tcp_only(seed) && loss > 0.0 {
             // On kept connections, the member is suspected more often; see "Open checks" in docs/limits.md.
-            wrong.extend(run(false, 1).into_iter().chain(run(true, usize::MAX)));
+            wrong.extend(run(false, 1).into_iter().chain(run(true, 6)));
         } else {
             wrong.extend(run(true, 1));
         }

@@ -233,7 +233,7 @@ impl Client {
         }
         let was_synced = self.node.is_synced();
         let result = self.node.wait_until_replicated(version, PATIENCE).await;
-        let others = self.node.live_nodes().len() - 1;
+        let others = self.node.live_nodes().iter().filter(|id| **id != self.node.id()).count();
         let is_connected = was_synced && others > 0 && self.node.reachable_ratio() >= 0.5;
         self.history.lock().check_replicated(self.me, began, version, others.min(3), is_connected, result);
     }

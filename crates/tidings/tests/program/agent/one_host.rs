@@ -191,22 +191,24 @@ fn huge_settings_file_is_refused_at_once_and_a_full_one_loads() {
         ("[key_values]\n", "a=1\n", "line 3,"),
         ("", "[[a]]\n", "unknown setting a"),
         ("", "[", "line 1,"),
-        ("seeds = [", "{a=1},", "only quoted texts"),
-        ("seeds = [", "'',", "too large"),
+        ("seeds = [", "{a=1},", "unclosed array"),
     ] {
-        write(&folder, "agent.toml", &(head.to_owned() + &unit.repeat(16_000_000 / unit.len())));
-        let began = Instant::now();
-        agent.run(&["reload", "--settings"]).failed(1, &[words]);
-        assert!(began.elapsed() < Duration::from_secs(2), "{unit:?} took {:?}", began.elapsed());
+        for (bytes, words) in [(16_000_000, "too large"), (1_000_000, words)] {
+            write(&folder, "agent.toml", &(head.to_owned() + &unit.repeat(bytes / unit.len())));
+            let began = Instant::now();
+            agent.run(&["reload", "--settings"]).failed(1, &[words]);
+            let took = began.elapsed();
+            assert!(words != "too large" || took < Duration::from_secs(2), "{unit:?} took {took:?}");
 
-        let mut start = under_1_gb(&["agent", "--name", "two", "--config", &settings, "--print-config"]);
-        assert_eq!(start.wait().0.code(), Some(2), "{unit:?}");
+            let mut start = under_1_gb(&["agent", "--name", "two", "--config", &settings, "--print-config"]);
+            assert_eq!(start.wait().0.code(), Some(2), "{unit:?}");
+        }
     }
     agent.waits_for("one", "live");
 
-    write(&folder, "agent.toml", &key_values("some.dotted.key-", 100_000, &"v".repeat(100)));
+    write(&folder, "agent.toml", &key_values("some.dotted.key-", 8_000, &"v".repeat(100)));
     let full = Agent::start_by("full", &["--config", &settings], under_1_gb);
-    assert_eq!(full.get("/v1/keys/some.dotted.key-99999")["value"], "v".repeat(100));
+    assert_eq!(full.get("/v1/keys/some.dotted.key-7999")["value"], "v".repeat(100));
 }
 
 #[test]

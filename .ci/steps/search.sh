@@ -38,13 +38,15 @@ step_fuzz() {
     local targets target found
     targets=$(cargo fuzz list)
     [[ -n $targets ]] || fail "fuzz/ has no targets"
+    # No crate here has unsafe code, and a sanitizer needs a nightly toolchain.
+    local options=(--features full --sanitizer none --codegen-units 16)
+    run cargo fuzz build "${options[@]}"
     for target in $targets; do
         found=$(mktemp -d)
         local corpora=("$found" "fuzz/corpus/$target")
         [[ $target != packet_decode ]] || corpora+=(proto/vectors)
-        # No crate here has unsafe code, and a sanitizer needs a nightly toolchain. The timeout for one input is generous
-        # because this step runs at the lowest priority.
-        run cargo fuzz run --features full --sanitizer none --codegen-units 16 "$target" "${corpora[@]}" -- \
+        # The timeout for one input is generous because this step runs at the lowest priority.
+        run cargo fuzz run "${options[@]}" "$target" "${corpora[@]}" -- \
             -max_total_time="${FUZZ_SECONDS:-4}" -timeout=300 -verbosity=0 -seed="${FUZZ_SEED:-1}" -print_final_stats=1 2>&1 |
             grep -v '# Uses: ' ||
             fail "the input that broke $target is in fuzz/artifacts/$target"

@@ -19,7 +19,7 @@ pub(crate) fn print(loaded: &Loaded, token_in_env: bool) -> String {
         let _ = writeln!(text, "\n# {}", setting.help);
         let _ = match setting.value(&mut settings) {
             // Written into a file, the default would count as a choice.
-            Some(value) if setting.name == "cluster_id" && !settings.has_cluster_id => {
+            Some(value) if setting.name == "cluster_id" && loaded.origin(setting.name).is_none() => {
                 write!(text, "#cluster_id = {value}")
             }
             Some(value) => write!(text, "{} = {value}", setting.key()),

@@ -231,8 +231,7 @@ impl DataDir {
                 break;
             }
 
-            // Take the pending changes along, since steady writes would keep them waiting.
-            let mut changes = table.pending(Now::read());
+            let mut changes = table.pending_for_write(Now::read());
             changes.insert(key.to_owned(), row.clone());
             drop(table);
             self.directory.health.observe(|| store.commit(&changes))?;

@@ -12,6 +12,7 @@ use tidings_services::internal::keys::{is_drain, is_instance};
 use tidings_tokio::Lifetime;
 use tracing::info;
 
+use super::SYNC_INTERVAL;
 use super::store::{Changes, Row};
 use crate::agent::Settings;
 use crate::agent::start::Stored;
@@ -30,6 +31,8 @@ pub(super) struct Table {
     entries: BTreeMap<String, Entry>,
     /// The key-values in the settings.
     configured: BTreeMap<String, String>,
+    /// From when a write takes the pending changes along again.
+    next_scan: Instant,
 }
 
 pub(super) struct Entry {
@@ -58,7 +61,7 @@ impl Table {
             let deadline = left.map(|left| now.instant + duration(left));
             (row.key.clone(), Entry::new(row, deadline))
         });
-        Table { entries: entries.collect(), configured: BTreeMap::new() }
+        Table { entries: entries.collect(), configured: BTreeMap::new(), next_scan: now.instant }
     }
 
     /// Adopts the settings. They override the writes to keys that were edited, or that now belong to a check. But a
@@ -176,6 +179,16 @@ impl Table {
         changes
     }
 
+    /// Returns the pending changes that a write takes along, since steady writes would keep them waiting. Finding them
+    /// visits all rows, so only one write in each [`SYNC_INTERVAL`] gets any.
+    pub(super) fn pending_for_write(&mut self, now: Now) -> Changes {
+        if now.instant < self.next_scan {
+            return Changes::new();
+        }
+        self.next_scan = now.instant + SYNC_INTERVAL;
+        self.pending(now)
+    }
+
     /// Notes that changes from [`pending`](Table::pending) are on the disk.
     pub(super) fn committed(&mut self, changes: Changes, now: Now) {
         for (key, row) in changes {
@@ -276,6 +289,14 @@ mod tests {
             table.committed(changes, stepped);
             assert!(table.pending(stepped).is_empty());
         }
+    }
+
+    #[test]
+    fn one_write_a_second_takes_the_pending_changes_along() {
+        let (mut table, now) = start(5_000);
+        table.matching("k", "v", LIFETIME).unwrap().renew(after(now, 500));
+        let taken = [500, 501, 1_499, 1_500].map(|ms| table.pending_for_write(after(now, ms)).len());
+        assert_eq!(taken, [1, 0, 0, 1]);
     }
 
     #[test]

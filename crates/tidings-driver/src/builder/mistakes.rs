@@ -77,8 +77,10 @@ pub(super) fn on_this_host<R: Runtime>(
         Some(Advertise::Auto) if seeds.iter().any(|seed| seed.to_socket_addr().is_none()) => {}
         Some(choice) => {
             let seeds = Vec::from_iter(seeds.iter().filter_map(Address::to_socket_addr));
-            let error = choice.host_ip::<R>(listening, &seeds).err();
-            warnings.extend(error.map(|error| format!("the node would not start on this host: {error}")));
+            warnings.extend(match choice.host_ip::<R>(listening, &seeds) {
+                Ok(chosen) => choice.chose_loopback(chosen, listening),
+                Err(error) => Some(format!("the node would not start on this host: {error}")),
+            });
         }
         None => {}
     }

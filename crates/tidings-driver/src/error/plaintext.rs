@@ -33,7 +33,7 @@ impl Caller {
         tls: r#".tls(Tls::from_pem_files("node.crt", "node.key", "ca.crt")).tls_name("node1.example")"#,
         plaintext: ".allow_plaintext(true)",
         cluster_id: r#".cluster_id("default-cluster")"#,
-        place: "These are methods of the builder.",
+        place: "These are methods of the builder. A program that reads NodeSettings can also take them from its settings.",
     };
 }
 

@@ -3,13 +3,14 @@
 use std::net::Ipv4Addr;
 
 use tidings_driver::Address;
+use tidings_driver::internal::unfilled;
 
 /// Parses a `host:port` that others can call, or says why not. Refuses anything that would change another part of a URL.
 pub fn parse_target(text: &str) -> Result<Address, &'static str> {
     let text = text.trim();
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_:[]".contains(c));
     let address = text.parse().ok().filter(|address: &Address| is_plain && address.port() != 0);
-    let address = address.ok_or("the value is not HOST:PORT")?;
+    let address = address.ok_or_else(|| unfilled(text).unwrap_or("the value is not HOST:PORT"))?;
 
     match address.to_socket_addr().map(|socket| socket.ip().to_canonical()) {
         Some(ip) if ip.is_unspecified() || ip.is_multicast() || ip == Ipv4Addr::BROADCAST => {

@@ -73,14 +73,22 @@ impl Advertise {
         let chosen = current.address;
         info!("advertise: {self} chose {chosen}, {}", current.basis.description());
 
-        if *self == Advertise::Auto && chosen.ip().is_loopback() {
-            warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
+        if let Some(warning) = self.chose_loopback(chosen.ip(), listening) {
+            warn!("{warning}");
         }
 
         let passed_over = host.addresses();
         let follower =
             Follower { setting: self.clone(), listening, seeds, current, passed_over, pause: POLL_INTERVAL, turn: 0 };
         Ok((chosen.into(), Some(follower)))
+    }
+
+    /// Returns a warning if `auto` has chosen a loopback address.
+    pub(crate) fn chose_loopback(&self, chosen: IpAddr, listening: SocketAddr) -> Option<String> {
+        (*self == Advertise::Auto && chosen.is_loopback()).then(|| {
+            let chosen = SocketAddr::new(chosen, listening.port());
+            format!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening))
+        })
     }
 }
 

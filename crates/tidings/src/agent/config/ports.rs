@@ -21,8 +21,7 @@ impl Loaded {
 
         for (position, (name, address)) in all.iter().enumerate() {
             if let Some((other, taken)) = all[..position].iter().find(|(_, taken)| overlap(*taken, *address)) {
-                let advice =
-                    format!("{} is {taken}, and both cannot have one port; change either", self.subject(other));
+                let advice = format!("that port is taken, because {} is {taken}; change either", self.subject(other));
                 return Err(self.wrong(name, address.to_string(), advice));
             }
         }

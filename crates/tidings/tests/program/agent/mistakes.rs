@@ -40,6 +40,7 @@ fn advertised_address_needs_more_than_loopback() {
     warns(&["--advertise", "10.7.0.1:7000"], &["listens only at 127.0.0.1:7000; set listen to 0.0.0.0:7000", "proxy"]);
     is_quiet(&["--advertise", "10.7.0.1:7000", "--listen", "0.0.0.0:7000"]);
     is_quiet(&["--advertise", "localhost:7001"]);
+    warns(&["--advertise", "auto"], &["cannot dial 127.0.0.1:7000", "set listen to 0.0.0.0:7000"]);
 }
 
 #[test]
@@ -54,6 +55,7 @@ fn hosts_are_checked_with_and_without_a_port() {
 #[test]
 fn unfilled_name_and_id_are_named() {
     warns(&["--name", "${HOSTNAME}"], &["name is \"${HOSTNAME}\"", "not filled in"]);
+    warns(&["--set", "service.orders=$(POD_IP):80"], &["service.orders", "not filled in"]);
     let agent = Agent::start("one", &["--cluster-id", "${STAGE}"]);
     agent.process.logs("cluster_id is \"${STAGE}\"");
     is_quiet(&["--name", "host$", "--cluster-id", "{a}-$5"]);
@@ -86,8 +88,8 @@ fn key_that_misses_its_service_is_named() {
 fn print_config_refuses_what_no_host_can_start() {
     let address = own_address();
     let everywhere = address.replace("127.0.0.1", "0.0.0.0");
-    is_refused(&["--listen", &address, "--http", &address], &["--http is", "--listen is", "one port"]);
-    is_refused(&["--listen", &everywhere, "--http", &address], &["one port"]);
+    is_refused(&["--listen", &address, "--http", &address], &["--http is", "--listen is", "that port is taken"]);
+    is_refused(&["--listen", &everywhere, "--http", &address], &["that port is taken"]);
     is_quiet(&["--listen", "127.0.0.1:7000", "--http", "127.0.0.2:7000"]);
 
     let file = tempfile::NamedTempFile::new().unwrap();

@@ -50,6 +50,16 @@ fn deploy_kills_nobody_behind_a_thin_link() {
     }
 }
 
+/// In these runs, throttled nodes hear of under a quarter of the members for 4 s. If they take that for a cut, and stop
+/// holding back, dozens of false deaths follow.
+#[test]
+fn throttled_nodes_do_not_mistake_their_own_quiet_for_a_cut() {
+    let name = "edge-40-key-restart";
+    for seed in [135, 141] {
+        assert!(run(name, &scenario(name), seed..seed + 1).all(|report| report.false_positives == 0));
+    }
+}
+
 #[test]
 #[ignore = "takes a minute"]
 fn deploy_among_100_kills_hardly_anybody_behind_a_thin_link() {

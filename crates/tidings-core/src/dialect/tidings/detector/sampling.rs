@@ -19,8 +19,9 @@ const SAMPLED_PER_ROUND: usize = 16;
 /// The number of members that a busy node probes in each round. It samples only to learn that it is no longer cut off.
 const SAMPLED_WHILE_BUSY: usize = 2;
 
-/// A member that was seen alive within this time may be on this node's side of a cut.
-const LATELY: Duration = Duration::from_secs(4);
+/// A member that was seen alive within this time may be on this node's side of a cut. A throttled node needs about this
+/// long to hear of a quarter of the members, even without a cut.
+const LATELY: Duration = Duration::from_secs(6);
 
 /// The most members that a round examines for that.
 const MAX_EXAMINED: usize = 64;

@@ -266,7 +266,8 @@ impl Node {
             && !self.is_fallback_futile(now, &this)
             && (needs_own_try || !self.exchanges.unanswered().any(|other| self.stands_in_for(&other, &this)));
 
-        let is_dropped = is_wanted && this.priority != Priority::Vital && self.is_window_full(now);
+        let is_dropped =
+            is_wanted && !self.passes_window(this.to, this.purpose, this.priority) && self.is_window_full(now);
         self.knowledge.stats.dials_dropped += u64::from(is_dropped);
         is_wanted && !is_dropped
     }

@@ -4,6 +4,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::id::Address;
 use crate::basics::time::Instant;
 use crate::exchange::{Priority, Purpose, Unanswered};
 use crate::members::Peer;
@@ -84,14 +85,25 @@ impl Node {
         self.is_window_full(now) && self.needs_room(now, dial)
     }
 
+    /// Returns whether a dial may connect however full the window is. Messages may, and so may the probe by which their
+    /// sender proves itself: until then, each of its attempts costs a connection too, and is refused.
+    pub(super) fn passes_window(&self, to: &Address, purpose: Purpose, priority: Priority) -> bool {
+        match purpose {
+            Purpose::Deliver(_) | Purpose::Transfer(_) => true,
+            Purpose::Probe(_) if priority == Priority::Relay => {
+                self.peer_at(to).is_some_and(|(_, peer)| peer.liveness() == Liveness::Live)
+            }
+            _ => priority == Priority::Vital,
+        }
+    }
+
     /// Returns whether `dial` needs a new connection that this node can do without. If the window held all dials back,
     /// the dead would stay listed.
     fn needs_room(&self, now: Instant, dial: &Dial) -> bool {
         let Some(tidings) = &self.tidings else { return false };
         let is_regular = |member| tidings.view().is_regular(&self.knowledge, now, member);
         match dial.purpose {
-            _ if dial.priority == Priority::Vital => false,
-            Purpose::Deliver(_) | Purpose::Transfer(_) => false,
+            purpose if self.passes_window(&dial.to, purpose, dial.priority) => false,
             // Any number of seeds may be stopped, and must not keep this node from the one that answers. Nor must the
             // dials to replaced members keep it from their successors.
             Purpose::Try => tidings.membership.has_joined() && dial.priority != Priority::Members,

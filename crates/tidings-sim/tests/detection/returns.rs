@@ -137,6 +137,15 @@ fn rack_of_a_large_cluster_returns_soon_even_on_shared_cores() {
     }
 }
 
+/// If all nodes of the rack asked the same few members for their tables, some would get none, and probe each member.
+#[test]
+#[ignore = "takes a minute"]
+fn rack_spreads_its_requests_for_tables() {
+    let setup: Setup = toml::from_str(include_str!("../../scenarios/rack-1000.toml")).expect("a scenario");
+    let time = setup.run().expect("a valid scenario").right_after_repair_s;
+    assert!(time.is_some_and(|time| time <= 1.0), "{time:?}");
+}
+
 #[test]
 fn report_has_the_time_to_right_lists_only_if_they_are_right() {
     let right_after = |end: &str| {

@@ -107,10 +107,11 @@ impl View<'_> {
 
 impl Prober<'_> {
     /// Asks a member that has just returned for its table, if the sample has proved false and many verdicts are left.
-    /// Probes go out in random order, so the nodes of a rack ask different members.
+    /// Probes go out in random order, so the nodes of a rack ask different members. The sample is the same for all of
+    /// them, so none of its members is asked: it would soon have spent its budget for tables.
     pub(crate) fn ask_referee(&mut self, referee: Sender<'_>) {
         let detection = &*self.detection;
-        let Some(retrial) = &detection.retrial else { return };
+        let Some(retrial) = detection.retrial.as_ref().filter(|it| !it.sample.contains(&referee.hash)) else { return };
         let upheld = retrial.sample.iter().filter(|member| !self.membership.table.is_live(**member)).count();
         if upheld > MAX_UPHELD || self.at.now < retrial.asks_at || retrial.requests_left == 0 {
             return;

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::time::Duration;
 
 use tidings_sim::{Report, Setup};
 
@@ -91,6 +92,16 @@ fn calm_returns_after_a_rolling_restart() {
 fn writes_start_no_storm_on_a_thin_link() {
     for report in run("thin-writes", &scenario("thin-writes"), 3..5) {
         assert!(report.false_positives == 0 && report.key_propagation_s.p99 < 3.0);
+    }
+}
+
+/// In these runs, a member is accused before any refutation has made the nodes patient, and its refutation is late.
+#[test]
+fn first_accusation_of_a_storm_kills_nobody() {
+    let mut setup = scenario("thin-long");
+    setup.scenario.duration = Duration::from_secs(100);
+    for seed in [124, 128, 131] {
+        assert!(run("thin-long", &setup, seed..seed + 1).all(|report| report.false_positives == 0));
     }
 }
 

@@ -81,6 +81,8 @@ pub(crate) struct Congestion {
     window_until: Instant,
     /// When an answer was last slow, a handshake hung, a member refuted, or an exchange with a live one was lost.
     last_sign: Instant,
+    /// When the first such sign came after twice `SIGN_INTERVAL` without any.
+    signs_since: Instant,
 }
 
 /// A time without a gap in which a state holds.
@@ -138,6 +140,13 @@ impl Congestion {
         self.queue.until - (QUEUE_MEMORY - WARINESS)
     }
 
+    /// Returns whether a full link may explain a silence that began at `since`. A node at rest gets too few answers to
+    /// show a queue that quickly. So on a link that has shown one before, it suffices that the signs began with the
+    /// silence, or later. Those of lasting jitter began long before.
+    pub(super) fn may_be_full(&self, now: Instant, since: Instant) -> bool {
+        self.is_throttled(now) || (self.queue.since(now).is_some() && self.signs_since + SIGN_INTERVAL >= since)
+    }
+
     /// Returns whether a queue may have made an exchange fail lately.
     pub(super) fn has_recent_loss(&self, now: Instant) -> bool {
         self.has_loss_within(CAUTION_AFTER_LOSS, now)
@@ -167,14 +176,14 @@ impl Congestion {
     /// Records that hosts have accepted connections, and their handshakes hang. A host that has vanished accepts none, so
     /// this needs no refutation.
     pub(crate) fn note_hanging_handshakes(&mut self, now: Instant) {
-        self.last_sign = now;
+        self.note_sign(now);
         self.window_until = now + WINDOW_PERIOD;
         self.throttled.extend(now, THROTTLE_AFTER_HANGING);
     }
 
     /// Records that loss keeps the member table from this node.
     pub(super) fn note_crowding_out(&mut self, now: Instant) {
-        self.last_sign = now;
+        self.note_sign(now);
         self.throttled.extend(now, THROTTLE_WHILE_CROWDED_OUT);
     }
 
@@ -182,7 +191,7 @@ impl Congestion {
     /// did not cause its silence.
     pub(crate) fn note_refutation(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
         if !busy.is_spared(now, member) {
-            self.last_sign = now;
+            self.note_sign(now);
             if !self.has_recent_refutation(now) {
                 self.refutations_since = now;
             }
@@ -199,7 +208,7 @@ impl Congestion {
 
     /// Records that a member is alive, although it did not answer an exchange.
     pub(super) fn note_loss(&mut self, now: Instant) {
-        self.last_sign = now;
+        self.note_sign(now);
         self.lost_at = Some(now);
     }
 
@@ -223,7 +232,7 @@ impl Congestion {
         if !answer.is_slow() {
             return false;
         }
-        self.last_sign = now;
+        self.note_sign(now);
 
         // On a connection, the retransmissions after a loss look like a queue.
         let is_telling = answer.is_datagram || self.is_congested(now);
@@ -243,6 +252,13 @@ impl Congestion {
         let follows_storm = self.refutations[1].is_some_and(|(at, _)| now < at + HARM_OF_STORM);
         let begins_with_loss = now < self.queue.since + QUEUE_ONSET && self.has_loss_within(HARM_OF_LOSS, now);
         self.has_recent_refutation(now) || follows_storm || begins_with_loss
+    }
+
+    fn note_sign(&mut self, now: Instant) {
+        if now >= self.last_sign + SIGN_INTERVAL * 2 {
+            self.signs_since = now;
+        }
+        self.last_sign = now;
     }
 
     fn has_loss_within(&self, time: Duration, now: Instant) -> bool {

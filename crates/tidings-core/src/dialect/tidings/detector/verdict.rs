@@ -40,7 +40,7 @@ pub(super) fn time_to_refute(config: &Config) -> Duration {
 }
 
 impl Detection {
-    /// Returns when the verdict on a suspect is due, if nothing else happens. It is the latest of four times.
+    /// Returns when the verdict on a suspect is due, if nothing else happens. It is the latest of five times.
     ///
     /// Protocol: `verdict`, `lone-accuser`.
     pub(super) fn verdict_due(&self, knowledge: &Knowledge, at: Moment, suspect: Suspect<'_>) -> Instant {
@@ -52,6 +52,10 @@ impl Detection {
         let silent_since = suspicion.silent_since.max(peer.pulse.last_seen());
         let earliest =
             self.earliest_verdict(&knowledge.config, at.now, member, Suspicion { silent_since, ..suspicion });
+
+        // The first accusation of a storm comes before any refutation has made this node patient.
+        let may_queue = slow_since(peer).is_some() && self.congestion.may_be_full(at.now, silent_since.instant());
+        let queued = if may_queue { suspicion.heard_at + time_to_refute * 2 } else { Instant::ZERO };
 
         // If this node is patient, the member has been silent for `MAX_MULTIPLIER` times the usual suspicion.
         let slow_since = slow_since(peer).filter(|_| self.pace(knowledge, at.now, Some(member)).is_patient);
@@ -68,7 +72,7 @@ impl Detection {
             _ => Instant::ZERO,
         };
 
-        earliest.max(slow).max(rested).max(verified)
+        earliest.max(queued).max(slow).max(rested).max(verified)
     }
 
     /// Returns when the verdict comes at a normal pace, if this node's probe fails in time.

@@ -56,6 +56,22 @@ fn jitter_that_was_there_before_is_no_queue() {
 }
 
 #[test]
+fn only_new_signs_on_a_link_that_has_queued_explain_a_silence() {
+    let explains = |has_queued: bool, signs_from: u64| {
+        let mut congestion = calm();
+        answer(&mut congestion, 100..105, if has_queued { 1 } else { 1_000 }, after(LATE));
+        answer(&mut congestion, signs_from..202, 2, Answer { is_datagram: false, ..after(LATE) });
+        assert!(!congestion.is_throttled(secs(204)));
+        congestion.may_be_full(secs(204), secs(200))
+    };
+    assert!(explains(true, 200));
+
+    assert!(!explains(false, 200), "the link has never shown a queue");
+    assert!(!explains(true, 150), "lasting jitter");
+    assert!(!explains(true, 202), "no sign");
+}
+
+#[test]
 fn refutations_alone_slow_nothing() {
     let mut congestion = calm();
     (100..110).for_each(|second| refute(&mut congestion, second));

@@ -64,6 +64,9 @@ const WINDOW_PERIOD: Duration = Duration::from_secs(30);
 /// A full link shows in some way within this time, if members are silent because of it.
 const SIGN_INTERVAL: Duration = Duration::from_secs(3);
 
+/// After this long without a sign of a full link, the next one is new.
+const LULL: Duration = Duration::from_secs(12);
+
 /// The evidence that a link is full.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -81,7 +84,7 @@ pub(crate) struct Congestion {
     window_until: Instant,
     /// When an answer was last slow, a handshake hung, a member refuted, or an exchange with a live one was lost.
     last_sign: Instant,
-    /// When the first such sign came after twice `SIGN_INTERVAL` without any.
+    /// When the first such sign came after a `LULL`.
     signs_since: Instant,
 }
 
@@ -232,7 +235,11 @@ impl Congestion {
         if !answer.is_slow() {
             return false;
         }
-        self.note_sign(now);
+        // At rest, a node asks the members behind a lasting queue so seldom that their answers would seem new.
+        if !answer.was_slow() {
+            self.note_sign(now);
+        }
+        self.last_sign = now;
 
         // On a connection, the retransmissions after a loss look like a queue.
         let is_telling = answer.is_datagram || self.is_congested(now);
@@ -255,7 +262,7 @@ impl Congestion {
     }
 
     fn note_sign(&mut self, now: Instant) {
-        if now >= self.last_sign + SIGN_INTERVAL * 2 {
+        if now >= self.last_sign + LULL {
             self.signs_since = now;
         }
         self.last_sign = now;

@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidings_driver::{Liveness, Member, Snapshot};
 
-use super::observer::run;
+use super::observer::{last_sign_of_life, run};
 use super::record::Record;
 use super::row::{Millis, millis};
 use crate::keys::offers::{Claim, instance_offers};
 use crate::keys::{is_drained, is_loopback};
+
+/// A member may have ended this long before the cluster noticed its silence, and its successor may have started since.
+const UNNOTICED: Millis = 5_000;
 
 /// Notes each dead member that had instances, all of whose addresses are served by members that came after its end.
 pub(super) fn review(snapshot: &Snapshot, record: &mut Record, now: Millis) {
@@ -29,7 +32,8 @@ pub(super) fn review(snapshot: &Snapshot, record: &mut Record, now: Millis) {
     }
 
     for (member, instances) in dead {
-        let ended = now.saturating_sub(member.silent_for.map_or(0, millis));
+        let seen = now.saturating_sub(member.silent_for.map_or(0, millis));
+        let ended = last_sign_of_life(record, member, now).map_or(seen, |at| at.saturating_sub(UNNOTICED).max(seen));
         // A sibling that shared the address all along is no successor, even after a restart.
         let is_newer = |other: &&Member| {
             // Unless the user has chosen it, a generation is the time of the start in nanoseconds.

@@ -423,3 +423,26 @@ fn dead_member_is_no_problem_once_a_newer_one_serves_its_address() {
     site.run(20.0);
     assert_eq!(dead(&site), ["local-1", "other-1", "plain-1", "same-2", "sibling-1"]);
 }
+
+/// The observer meets most members of a larger cluster so seldom that its last sign of one is much older than its end.
+#[test]
+fn member_that_came_just_before_a_death_is_no_successor() {
+    let mut site = Site::small(1);
+    let start = |site: &mut Site, pair: usize, role: &str| {
+        site.start_publisher(&format!("{role}-{pair}"), "service.web", format!("web:{}", 80 + pair).leak());
+    };
+    (0..20).for_each(|pair| start(&mut site, pair, "old"));
+    site.run(100.0);
+
+    (0..4).for_each(|pair| start(&mut site, pair, "sibling"));
+    site.run(9.0);
+    for pair in 0..8 {
+        site.sim.crash(&format!("old-{pair}"));
+    }
+    (4..8).for_each(|pair| start(&mut site, pair, "successor"));
+    site.run(20.0);
+
+    let problems = site.problems().present.into_iter().filter(|problem| problem.code == "member-dead");
+    let dead = Vec::from_iter(BTreeSet::from_iter(problems.flat_map(|problem| problem.members)));
+    assert_eq!(dead, ["old-0", "old-1", "old-2", "old-3"]);
+}

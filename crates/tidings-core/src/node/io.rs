@@ -149,14 +149,14 @@ impl NodeIo for Node {
     }
 
     fn handle_established(&mut self, now: Instant, exchange: ExchangeId) {
-        self.input(now, |node, _| node.exchanges.established(exchange));
+        self.input(now, |node, at| node.note_established(at.now, exchange));
     }
 
     fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         self.input(now, |node, at| {
             let mut timeouts = node.tidings_timeouts();
             if !node.knowledge.pool.mark_sent(exchange) {
-                node.exchanges.established(exchange);
+                node.note_established(at.now, exchange);
             } else if let Some(timeouts) = &mut timeouts {
                 // The pool decides how long a connection that is used again may be silent.
                 timeouts.packet = timeouts.total;

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use crate::basics::id::Address;
 use crate::basics::time::Instant;
-use crate::exchange::{Priority, Purpose, Unanswered};
+use crate::exchange::{ExchangeId, Priority, Purpose, Unanswered};
 use crate::members::Peer;
 use crate::node::Node;
 use crate::pacer::{Dial, Handshake};
@@ -40,6 +40,15 @@ impl Node {
             }
             used >= WINDOW
         })
+    }
+
+    /// Records that the peer's host has accepted the connection of a dial.
+    pub(in crate::node) fn note_established(&mut self, now: Instant, exchange: ExchangeId) {
+        self.exchanges.established(exchange);
+        let probe = self.exchanges.purpose(exchange).filter(|(purpose, _)| purpose.is_probe());
+        if let (Some(member), Some(tidings)) = (probe.and_then(|(purpose, _)| purpose.dialled()), &mut self.tidings) {
+            tidings.detection.congestion.note_accepted_probe(now, member);
+        }
     }
 
     /// Throttles this node if its handshakes hang, or its window is full.

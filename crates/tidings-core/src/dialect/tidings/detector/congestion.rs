@@ -64,9 +64,6 @@ const WINDOW_PERIOD: Duration = Duration::from_secs(30);
 /// A full link shows in some way within this time, if members are silent because of it.
 const SIGN_INTERVAL: Duration = Duration::from_secs(3);
 
-/// After this long without a sign of a full link, the next one is new.
-const LULL: Duration = Duration::from_secs(12);
-
 /// The evidence that a link is full.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -84,8 +81,8 @@ pub(crate) struct Congestion {
     window_until: Instant,
     /// When an answer was last slow, a handshake hung, a member refuted, or an exchange with a live one was lost.
     last_sign: Instant,
-    /// When the first such sign came after a `LULL`.
-    signs_since: Instant,
+    /// When the host of a probed member last accepted a connection, and which member that was.
+    accepted: Option<(Instant, NodeHash)>,
 }
 
 /// A time without a gap in which a state holds.
@@ -143,11 +140,11 @@ impl Congestion {
         self.queue.until - (QUEUE_MEMORY - WARINESS)
     }
 
-    /// Returns whether a full link may explain a silence that began at `since`. A node at rest gets too few answers to
-    /// show a queue that quickly. So on a link that has shown one before, it suffices that the signs began with the
-    /// silence, or later. Those of lasting jitter began long before.
-    pub(super) fn may_be_full(&self, now: Instant, since: Instant) -> bool {
-        self.is_throttled(now) || (self.queue.since(now).is_some() && self.signs_since + SIGN_INTERVAL >= since)
+    /// Returns whether a full link may explain that `member` has been silent `since` then. A node at rest gets too few
+    /// answers to be throttled that quickly. So on a link that has shown a queue, it suffices that the member's host is up.
+    pub(super) fn may_delay(&self, now: Instant, member: NodeHash, since: Instant) -> bool {
+        let is_host_up = self.accepted.is_some_and(|(at, probed)| probed == member && at >= since);
+        self.is_throttled(now) || (is_host_up && self.queue.since(now).is_some())
     }
 
     /// Returns whether a queue may have made an exchange fail lately.
@@ -179,14 +176,19 @@ impl Congestion {
     /// Records that hosts have accepted connections, and their handshakes hang. A host that has vanished accepts none, so
     /// this needs no refutation.
     pub(crate) fn note_hanging_handshakes(&mut self, now: Instant) {
-        self.note_sign(now);
+        self.last_sign = now;
         self.window_until = now + WINDOW_PERIOD;
         self.throttled.extend(now, THROTTLE_AFTER_HANGING);
     }
 
+    /// Records that the host of `member` has accepted the connection of a probe.
+    pub(crate) fn note_accepted_probe(&mut self, now: Instant, member: NodeHash) {
+        self.accepted = Some((now, member));
+    }
+
     /// Records that loss keeps the member table from this node.
     pub(super) fn note_crowding_out(&mut self, now: Instant) {
-        self.note_sign(now);
+        self.last_sign = now;
         self.throttled.extend(now, THROTTLE_WHILE_CROWDED_OUT);
     }
 
@@ -194,7 +196,7 @@ impl Congestion {
     /// did not cause its silence.
     pub(crate) fn note_refutation(&mut self, now: Instant, member: NodeHash, busy: &Busy) {
         if !busy.is_spared(now, member) {
-            self.note_sign(now);
+            self.last_sign = now;
             if !self.has_recent_refutation(now) {
                 self.refutations_since = now;
             }
@@ -211,7 +213,7 @@ impl Congestion {
 
     /// Records that a member is alive, although it did not answer an exchange.
     pub(super) fn note_loss(&mut self, now: Instant) {
-        self.note_sign(now);
+        self.last_sign = now;
         self.lost_at = Some(now);
     }
 
@@ -235,10 +237,6 @@ impl Congestion {
         if !answer.is_slow() {
             return false;
         }
-        // At rest, a node asks the members behind a lasting queue so seldom that their answers would seem new.
-        if !answer.was_slow() {
-            self.note_sign(now);
-        }
         self.last_sign = now;
 
         // On a connection, the retransmissions after a loss look like a queue.
@@ -259,13 +257,6 @@ impl Congestion {
         let follows_storm = self.refutations[1].is_some_and(|(at, _)| now < at + HARM_OF_STORM);
         let begins_with_loss = now < self.queue.since + QUEUE_ONSET && self.has_loss_within(HARM_OF_LOSS, now);
         self.has_recent_refutation(now) || follows_storm || begins_with_loss
-    }
-
-    fn note_sign(&mut self, now: Instant) {
-        if now >= self.last_sign + LULL {
-            self.signs_since = now;
-        }
-        self.last_sign = now;
     }
 
     fn has_loss_within(&self, time: Duration, now: Instant) -> bool {

@@ -137,8 +137,7 @@ impl Prober<'_> {
 
         let is_datagram = carrier == Carrier::Datagrams;
         let hides_queue = is_datagram && self.hides_queue(peer, round_trip);
-        let (base, previous) = (peer.base_round_trip(), peer.round_trip().unwrap_or_default());
-        let answer = congestion::Answer { round_trip, base, previous, is_datagram, hides_queue };
+        let answer = congestion::Answer { round_trip, base: peer.base_round_trip(), is_datagram, hides_queue };
         if self.detection.congestion.note_answer(self.at.now, answer) {
             self.knowledge.pacer.allowance.cut_for_congestion(self.at.now);
         }

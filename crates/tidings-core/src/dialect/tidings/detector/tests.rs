@@ -524,13 +524,7 @@ fn queue_delays_the_retry_and_only_with_a_loss_also_the_failure() {
 
     for second in 0..110 {
         let round_trip = Duration::from_millis(if second < 100 { 1 } else { 300 });
-        let answer = congestion::Answer {
-            round_trip,
-            base: Duration::ZERO,
-            previous: Duration::ZERO,
-            is_datagram: true,
-            hides_queue: false,
-        };
+        let answer = congestion::Answer { round_trip, base: Duration::ZERO, is_datagram: true, hides_queue: false };
         judge.tidings.detection.congestion.note_answer(at(second * 1_000), answer);
     }
     assert_eq!(waits(&judge), (300, 500));

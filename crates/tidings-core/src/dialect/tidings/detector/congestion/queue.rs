@@ -25,8 +25,6 @@ pub(crate) struct Answer {
     pub(crate) round_trip: Duration,
     /// The member's shortest round trip.
     pub(crate) base: Duration,
-    /// The member's last round trip before this one.
-    pub(crate) previous: Duration,
     pub(crate) is_datagram: bool,
     /// Whether even `base` seems to include a queue.
     pub(crate) hides_queue: bool,
@@ -40,11 +38,6 @@ impl Answer {
 
     pub(super) fn is_slow(self) -> bool {
         self.delay() > SLOW || self.hides_queue
-    }
-
-    /// Returns whether the member's previous answer was slow too.
-    pub(super) fn was_slow(self) -> bool {
-        Answer { round_trip: self.previous, ..self }.is_slow()
     }
 
     /// Returns whether nothing but a queue or jitter explains the delay. The first questions to a new member take one more

@@ -8,7 +8,7 @@ use crate::testing::secs;
 const LATE: Duration = Duration::from_millis(200);
 
 fn after(round_trip: Duration) -> Answer {
-    Answer { round_trip, base: Duration::ZERO, previous: Duration::ZERO, is_datagram: true, hides_queue: false }
+    Answer { round_trip, base: Duration::ZERO, is_datagram: true, hides_queue: false }
 }
 
 fn refute(congestion: &mut Congestion, second: u64) {
@@ -56,20 +56,18 @@ fn jitter_that_was_there_before_is_no_queue() {
 }
 
 #[test]
-fn only_new_signs_on_a_link_that_has_queued_explain_a_silence() {
-    let explains = |has_queued: bool, signs_from: u64, previous: Duration| {
+fn former_queue_explains_a_silence_only_while_the_host_is_up() {
+    let explains = |has_queued: bool, accepted_at: u64, probed: u64| {
         let mut congestion = calm();
         answer(&mut congestion, 100..105, if has_queued { 1 } else { 1_000 }, after(LATE));
-        answer(&mut congestion, signs_from..202, 2, Answer { is_datagram: false, previous, ..after(LATE) });
-        assert!(!congestion.is_throttled(secs(204)));
-        congestion.may_be_full(secs(204), secs(200))
+        congestion.note_accepted_probe(secs(accepted_at), NodeHash(probed));
+        congestion.may_delay(secs(204), NodeHash(1), secs(200))
     };
-    assert!(explains(true, 200, Duration::ZERO));
+    assert!(explains(true, 202, 1));
 
-    assert!(!explains(false, 200, Duration::ZERO), "the link has never shown a queue");
-    assert!(!explains(true, 150, Duration::ZERO), "lasting jitter");
-    assert!(!explains(true, 202, Duration::ZERO), "no sign");
-    assert!(!explains(true, 200, LATE), "a lasting queue, and few answers from behind it");
+    assert!(!explains(false, 202, 1), "a frozen process, on a link that has never shown a queue");
+    assert!(!explains(true, 199, 1), "the host may have vanished since");
+    assert!(!explains(true, 202, 2), "another host");
 }
 
 #[test]

@@ -404,8 +404,8 @@ fn invariants_notice_a_missing_timer_and_a_baseless_verdict() {
 }
 
 #[test]
-fn throttled_node_waits_longer_only_after_a_refutation() {
-    for (has_refutation, until_late, verdict) in [(false, 1, 14_000), (true, 3, 26_000)] {
+fn throttled_node_waits_much_longer_only_after_a_refutation() {
+    for (has_refutation, until_late, verdict) in [(false, 1, 15_500), (true, 3, 26_000)] {
         let mut judge = Judge::among(6);
         let Detection { congestion, busy, .. } = &mut judge.tidings.detection;
         congestion.note_hanging_handshakes(at(30_000));

@@ -39,7 +39,7 @@ pub(crate) struct QuotaArgs {
     nodes: usize,
 
     /// Multiply the quotas by this factor [default: the CPU usage of a quiet node with a key on this machine, divided
-    /// by 0.06 % of a core].
+    /// by 0.033 % of a core].
     #[arg(long, value_name = "FACTOR")]
     scale: Option<f64>,
 }

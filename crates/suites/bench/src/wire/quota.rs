@@ -25,7 +25,7 @@ pub const WRITERS: usize = 30;
 const STARVED: usize = 8;
 const QUIET: usize = 40;
 /// The CPU usage, in cores, of a quiet node with a key on the machine that the quotas are designed for.
-pub const QUIET_NODE: f64 = 0.0006;
+pub const QUIET_NODE: f64 = 0.00033;
 
 /// The delay between lifting the quota and measuring traffic again for `AFTERWARDS`.
 const RECOVERY: Duration = Duration::from_secs(10);

@@ -69,6 +69,7 @@ impl Lock {
             return Err(io::Error::other("it belongs to another user"));
         }
 
+        discard(&current);
         fs::rename(next, &current)?;
         leftovers.push(current);
         Ok(Lock { _file: file, leftovers })
@@ -78,9 +79,16 @@ impl Lock {
 impl Drop for Lock {
     fn drop(&mut self) {
         for path in &self.leftovers {
-            let _ = fs::remove_file(path);
+            discard(path);
         }
     }
+}
+
+/// Deletes a file that a command may have open. On some of Windows' file systems, such a file keeps its name until it is
+/// closed, and cannot be replaced. So it gets another name first.
+fn discard(path: &Path) {
+    let aside = path.with_added_extension(getrandom::u64().unwrap_or_default().to_string());
+    let _ = fs::rename(path, &aside).and_then(|()| fs::remove_file(aside));
 }
 
 /// A run of one of this user's agents that has a generated token.
@@ -142,9 +150,12 @@ mod tests {
         let path = home.path().join("a.token");
         let first = Lock::take(&path, false).unwrap();
         assert!(Lock::take(&path, false).unwrap_err().to_string().contains("another host"));
-        assert!(holder(&path).has_port());
+        let command = holder(&path);
+        assert!(command.has_port());
 
         drop(first);
         Lock::take(&path, false).unwrap();
+        drop(command);
+        assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1, "only the token stays");
     }
 }

@@ -176,8 +176,8 @@ pub mod internal {
     pub use crate::pacer::Handshake;
     pub use crate::reconcile::{Delta, NodeDelta};
     pub use crate::state::{
-        ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, FORGOTTEN_KEY, KeyValueUpdate, MAX_AGENT_REPORT_BYTES, changed_keys,
-        protect_key,
+        ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, FORGOTTEN_KEY, KeyValueUpdate, MAX_AGENT_REPORT_BYTES, TombstoneSize,
+        changed_keys, protect_key, tombstone_size,
     };
     pub use crate::status::placement::{Candidates, owners_among};
     pub use crate::suspicion::{Detector, HeartbeatWindow};

@@ -22,7 +22,7 @@ pub(crate) use limit::Excess;
 pub use limit::Limit;
 pub use node_state::{
     ABSENT_KEY, AGENT_KEY, AUTHORITIES_KEY, FORGOTTEN_KEY, MAX_AGENT_REPORT_BYTES, NodeState, RESERVED_PREFIX,
-    changed_keys,
+    TombstoneSize, changed_keys, tombstone_size,
 };
 pub(crate) use node_state::{Applied, KeyChange, LEFT_KEY, MAX_FAREWELL_BYTES};
 pub use own::{Lifetime, SetError};

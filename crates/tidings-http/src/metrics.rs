@@ -13,7 +13,7 @@ use std::time::SystemTime;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 use tidings_driver::core::PacketCounts;
-use tidings_driver::core::{NodeState, RESERVED_PREFIX};
+use tidings_driver::core::internal::tombstone_size;
 use tidings_driver::{Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, OutcomeCounts, Runtime};
 use tidings_services::internal::keys;
 
@@ -166,11 +166,6 @@ struct Scrape {
     certificate_expiry: u64,
 }
 
-/// Counts a member's tombstones, and looks only at its few reserved keys.
-fn tombstones(state: &NodeState) -> usize {
-    state.entries() - state.len() - state.iter_prefix(RESERVED_PREFIX).count()
-}
-
 impl Scrape {
     fn of<R: Runtime>(cluster: &Cluster<R>, uptime_s: f64) -> Scrape {
         let snapshot = cluster.snapshot();
@@ -205,7 +200,7 @@ impl Scrape {
             phi,
             phi_threshold: cluster.config().failure_detector.phi_threshold,
             key_values: snapshot.members.iter().map(|member| member.state.len() as u64).sum(),
-            tombstones: snapshot.members.iter().map(|member| tombstones(&member.state) as u64).sum(),
+            tombstones: snapshot.members.iter().map(|member| tombstone_size(&member.state).entries as u64).sum(),
             unconfirmed_s: cluster.unconfirmed_for().unwrap_or_default().as_secs_f64(),
             versions_behind: cluster.versions_behind(),
             missing_s: cluster.missing_key_values().map_or(0.0, |(_, time)| time.as_secs_f64()),

@@ -71,6 +71,16 @@ pub struct NodeState {
     bytes: usize,
     /// The number of entries that `iter` yields.
     len: usize,
+    tombstone_size: TombstoneSize,
+}
+
+/// The part of a state's [entries](NodeState::entries) and [bytes](NodeState::bytes) that its tombstones take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TombstoneSize {
+    /// The number of tombstones.
+    pub entries: usize,
+    /// Their size, as counted by the limits.
+    pub bytes: usize,
 }
 
 /// A change of one key that users can see.
@@ -376,6 +386,10 @@ impl NodeState {
 
         self.bytes += new.bytes();
         self.len += usize::from(is_listed(&new.key, &new.value));
+        if !new.value.is_readable() {
+            self.tombstone_size.entries += 1;
+            self.tombstone_size.bytes += new.bytes();
+        }
         if new.value.status != ValueStatus::Set {
             self.ending.insert(new.clone());
             self.waiting.insert(new.clone());
@@ -405,6 +419,10 @@ impl NodeState {
     fn note_removed(&mut self, old: &Entry) {
         self.bytes -= old.bytes();
         self.len -= usize::from(is_listed(&old.key, &old.value));
+        if !old.value.is_readable() {
+            self.tombstone_size.entries -= 1;
+            self.tombstone_size.bytes -= old.bytes();
+        }
         if old.value.status != ValueStatus::Set {
             self.ending.remove(&old.value.version);
             self.waiting.remove(&(old.value.changed_at, old.value.version));
@@ -443,11 +461,21 @@ impl NodeState {
         if self.len != self.iter().count() {
             return Err("the count of keys is wrong");
         }
+        let (entries, bytes) = (self.tombstones().count(), self.tombstones().map(|entry| entry.bytes()).sum());
+        if self.tombstone_size != (TombstoneSize { entries, bytes }) {
+            return Err("the count of tombstones is wrong");
+        }
         if between(&self.ending, 0, self.last_gc_version).any(|entry| !self.is_superseded(entry.value.version)) {
             return Err("a tombstone or an expiring value at or below last_gc_version is still held");
         }
         Ok(())
     }
+}
+
+/// Returns the room that a state's tombstones take, in constant time.
+#[must_use]
+pub fn tombstone_size(state: &NodeState) -> TombstoneSize {
+    state.tombstone_size
 }
 
 /// Returns the keys that [`NodeState::get`] reads differently in two states, in order. If they are copies of one state,

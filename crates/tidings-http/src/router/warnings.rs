@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use tidings_driver::core::ENTRY_OVERHEAD;
+use tidings_driver::core::internal::tombstone_size;
 use tidings_driver::{AnyCluster, Cluster, internal};
 use tidings_services::internal::format_duration;
 use tidings_services::internal::health::{names, reported, slow_links};
@@ -233,20 +233,15 @@ fn kept_out(cluster: &AnyCluster) -> Vec<Warning> {
 fn own_keys(cluster: &AnyCluster) -> Option<Warning> {
     let own = cluster.node_state(&cluster.id())?;
     let limits = cluster.config().limits;
+    let deleted = tombstone_size(&own);
     let limits = [
-        ("max_keys_per_node", "keys", limits.max_keys_per_node, own.entries()),
-        ("max_state_bytes_per_node", "bytes", limits.max_state_bytes_per_node, own.bytes()),
+        ("max_keys_per_node", "keys", limits.max_keys_per_node, own.entries(), deleted.entries),
+        ("max_state_bytes_per_node", "bytes", limits.max_state_bytes_per_node, own.bytes(), deleted.bytes),
     ];
     let is_near = |used: usize, max: usize| used >= max - max / 5;
-    if !limits.iter().any(|(_, _, max, used)| is_near(*used, *max)) {
-        return None;
-    }
-
-    let deleted = Vec::from_iter(own.iter_all().filter(|(_, held)| !held.is_readable()).map(|(key, _)| key.len()));
-    let deleted = [deleted.len(), deleted.iter().map(|bytes| bytes + ENTRY_OVERHEAD).sum()];
-    let near = limits.into_iter().zip(deleted).filter(|((_, _, max, used), _)| is_near(*used, *max));
-    let ((limit, unit, max, used), deleted) =
-        near.max_by_key(|((_, _, max, used), deleted)| is_near(used - deleted, *max))?;
+    let near = limits.into_iter().filter(|(_, _, max, used, _)| is_near(*used, *max));
+    let (limit, unit, max, used, deleted) =
+        near.max_by_key(|(_, _, max, used, deleted)| is_near(used - deleted, *max))?;
 
     let live = used - deleted;
     let (culprit, advice) = if is_near(live, max) {

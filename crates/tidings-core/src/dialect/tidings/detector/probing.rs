@@ -33,8 +33,8 @@ impl Prober<'_> {
 
     /// Opens a case on a member that did not answer a message sent at `sent`, and accuses it if the evidence is
     /// complete. No case opens if the member was seen since or is accused, or if this node can dial nobody or is behind
-    /// with its probes, unless the case is urgent. `is_counted` says whether the failure belongs in this
-    /// node's failure ratio.
+    /// with its probes, unless the case is urgent. Nor does one open without room, unless the member's port refuses.
+    /// `is_counted` says whether the failure belongs in this node's failure ratio.
     pub(crate) fn open_case(&mut self, hash: NodeHash, sent: Instant, is_counted: bool) {
         let peer = self.peer(hash);
         let Some(seen) = peer.map(|peer| peer.pulse.last_seen()) else { return };
@@ -43,10 +43,13 @@ impl Prober<'_> {
             return;
         }
         if seen <= LastSeen::at(sent) {
-            let has_probes =
-                !self.knowledge.pacer.holds_back_probes(self.at.now) || self.is_urgent(self.is_refused_by(hash));
-            if has_probes {
+            let port_refuses = self.is_refused_by(hash);
+            let has_probes = !self.knowledge.pacer.holds_back_probes(self.at.now) || self.is_urgent(port_refuses);
+            if has_probes && (port_refuses || self.detection.has_room_for_case(self.at.now)) {
                 self.begin_case(hash, sent, is_counted, false);
+            } else if has_probes && is_counted && !self.detection.doubts.contains(hash) {
+                // Otherwise the loss would seem to have ended, and the other cases would open.
+                self.detection.links.exchange_failed();
             }
             self.accuse_if_complete(hash);
         } else if is_counted {

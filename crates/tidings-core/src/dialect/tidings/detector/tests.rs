@@ -422,6 +422,23 @@ fn throttled_node_waits_much_longer_only_after_a_refutation() {
 }
 
 #[test]
+fn throttled_node_has_a_single_case_under_severe_loss() {
+    let cases = |failures, is_throttled| {
+        let mut judge = Judge::among(6);
+        (0..failures).for_each(|_| judge.tidings.detection.links.exchange_failed());
+        if is_throttled {
+            judge.tidings.detection.congestion.note_hanging_handshakes(at(10_000));
+        }
+        let members = ["x", "b", "c"].map(|name| judge.knowledge.hash_of(&id(name, 1)));
+        members.into_iter().for_each(|member| judge.prober(10_500).open_case(member, at(10_000), true));
+        (judge.doubts().cases_len(), judge.tidings.detection.links.failure_ratio())
+    };
+    let (lossy, full) = (cases(30, false), cases(30, true));
+    assert_eq!((lossy.0, full.0, cases(0, true).0), (3, 1, 3));
+    assert!(full.1 >= lossy.1, "the other failures count too");
+}
+
+#[test]
 fn heavy_loss_throttles_only_a_node_that_lacks_members() {
     let is_throttled = |listed, prepare: fn(&mut Judge)| {
         let mut judge = Judge::among(6);

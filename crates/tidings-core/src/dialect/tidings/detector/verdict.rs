@@ -54,7 +54,8 @@ impl Detection {
             self.earliest_verdict(&knowledge.config, at.now, member, Suspicion { silent_since, ..suspicion });
 
         // The first accusation of a storm comes before any refutation has made this node patient.
-        let may_queue = slow_since(peer).is_some() && self.congestion.may_delay(at.now, member, silent_since.instant());
+        let silence = silent_since.instant()..=suspicion.heard_at;
+        let may_queue = slow_since(peer).is_some() && self.congestion.may_delay(at.now, member, silence);
         let queued = if may_queue { suspicion.heard_at + time_to_refute * 2 } else { Instant::ZERO };
 
         // If this node is patient, the member has been silent for `MAX_MULTIPLIER` times the usual suspicion.

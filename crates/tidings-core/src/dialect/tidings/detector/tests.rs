@@ -408,7 +408,7 @@ fn throttled_node_waits_much_longer_only_after_a_refutation() {
     for (has_refutation, until_late, verdict) in [(false, 1, 15_500), (true, 3, 26_000)] {
         let mut judge = Judge::among(6);
         let Detection { congestion, busy, .. } = &mut judge.tidings.detection;
-        congestion.note_hanging_handshakes(at(30_000));
+        (12..=30).for_each(|second| congestion.note_hanging_handshakes(at(second * 1_000)));
         if has_refutation {
             congestion.note_refutation(at(12_000), NodeHash(1), busy);
         }

@@ -140,15 +140,11 @@ impl Congestion {
         self.queue.until - (QUEUE_MEMORY - WARINESS)
     }
 
-    /// Returns whether a full link may explain that `member` was silent from the start of `silence` to its accusation at
-    /// the end.
-    ///
-    /// The news of a real death can fill a thin link too, so throttling that begins later explains nothing by itself. But a
-    /// node at rest gets too few answers to be throttled in time. So any sign of a queue suffices if the member's host is up.
-    pub(super) fn may_delay(&self, now: Instant, member: NodeHash, silence: RangeInclusive<Instant>) -> bool {
-        let is_host_up = self.accepted.is_some_and(|(at, probed)| probed == member && at >= *silence.start());
-        let has_sign = self.is_throttled(now) || self.queue.since(now).is_some();
-        self.throttled_since(now).is_some_and(|since| since <= *silence.end()) || (is_host_up && has_sign)
+    /// Returns whether a full link may explain that `member` has been silent `since` then. A node at rest gets too few
+    /// answers to be throttled that quickly. So on a link that has shown a queue, it suffices that the member's host is up.
+    pub(super) fn may_delay(&self, now: Instant, member: NodeHash, since: Instant) -> bool {
+        let is_host_up = self.accepted.is_some_and(|(at, probed)| probed == member && at >= since);
+        self.is_throttled(now) || (is_host_up && self.queue.since(now).is_some())
     }
 
     /// Returns whether a queue may have made an exchange fail lately.

@@ -85,6 +85,11 @@ impl Links {
         self.share() > SEVERE_LOSS
     }
 
+    /// Returns whether over half of them fail.
+    pub(super) fn loses_most(&self) -> bool {
+        self.share() > 0.5
+    }
+
     /// Returns the evidence that one failure is worth.
     pub(super) fn worth(&self) -> f64 {
         -libm::log10(self.failure_ratio())

@@ -44,12 +44,12 @@ impl Detection {
         }
     }
 
-    /// Returns whether this node can afford another case. Under severe loss, a failed probe proves little, so cases last
-    /// long, and one opens for nearly every member. Even at a slow pace, their probes would keep a thin link full.
+    /// Returns whether this node can afford another case. If most exchanges fail, a failed probe proves little, so cases
+    /// last long, and one opens for nearly every member. Even at a slow pace, their probes would keep a thin link full.
     ///
     /// Protocol: `single-case`.
     pub(super) fn has_room_for_case(&self, now: Instant) -> bool {
-        !(self.congestion.is_throttled(now) && self.links.loses_severely()) || self.doubts.cases_len() == 0
+        !(self.congestion.is_throttled(now) && self.links.loses_most()) || self.doubts.cases_len() == 0
     }
 
     /// Returns from which period the unanswered dials count against the window, or `None` if there is no window.

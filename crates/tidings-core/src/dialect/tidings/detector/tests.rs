@@ -421,8 +421,23 @@ fn throttled_node_waits_much_longer_only_after_a_refutation() {
     }
 }
 
+/// Without the time that a throttled node adds, the verdict would be due at 14 s.
 #[test]
-fn throttled_node_has_a_single_case_under_severe_loss() {
+fn congestion_that_begins_in_the_added_time_delays_no_verdict() {
+    for (refuted_at, verdict) in [(14_000, 26_000), (14_500, 15_500)] {
+        let mut judge = Judge::among(6);
+        (12..=30).for_each(|second| judge.tidings.detection.congestion.note_hanging_handshakes(at(second * 1_000)));
+        judge.accuse(12_500, 10_000, 12_000, By::ThisNode);
+        assert_eq!(judge.verdict_in(12_500..refuted_at), None);
+
+        let Detection { congestion, busy, .. } = &mut judge.tidings.detection;
+        congestion.note_refutation(at(refuted_at), NodeHash(1), busy);
+        assert_eq!(judge.verdict_in(refuted_at..30_000), Some(verdict));
+    }
+}
+
+#[test]
+fn throttled_node_has_a_single_case_while_most_exchanges_fail() {
     let cases = |failures, is_throttled| {
         let mut judge = Judge::among(6);
         (0..failures).for_each(|_| judge.tidings.detection.links.exchange_failed());
@@ -434,7 +449,7 @@ fn throttled_node_has_a_single_case_under_severe_loss() {
         (judge.doubts().cases_len(), judge.tidings.detection.links.failure_ratio())
     };
     let (lossy, full) = (cases(30, false), cases(30, true));
-    assert_eq!((lossy.0, full.0, cases(0, true).0), (3, 1, 3));
+    assert_eq!((lossy.0, full.0, cases(7, true).0), (3, 1, 3));
     assert!(full.1 >= lossy.1, "the other failures count too");
 }
 

@@ -54,12 +54,17 @@ impl Detection {
             self.earliest_verdict(&knowledge.config, at.now, member, Suspicion { silent_since, ..suspicion });
 
         // The first accusation of a storm comes before any refutation has made this node patient.
-        let silence = silent_since.instant()..=suspicion.heard_at;
-        let may_queue = slow_since(peer).is_some() && self.congestion.may_delay(at.now, member, silence);
+        let may_queue = slow_since(peer).is_some() && self.congestion.may_delay(at.now, member, silent_since.instant());
         let queued = if may_queue { suspicion.heard_at + time_to_refute * 2 } else { Instant::ZERO };
 
+        // That time is for the member's own refutation. The news of a real death can fill a thin link, and the congestion
+        // that follows does not explain the silence.
+        let pace = self.pace(knowledge, at.now, Some(member));
+        let is_congested_late = matches!(suspicion.own_probe, OwnProbe::Failed { at: failed_at, was_withheld: false }
+            if self.congestion.congested_since(at.now) > Some(earliest.max(failed_at)));
+
         // If this node is patient, the member has been silent for `MAX_MULTIPLIER` times the usual suspicion.
-        let slow_since = slow_since(peer).filter(|_| self.pace(knowledge, at.now, Some(member)).is_patient);
+        let slow_since = slow_since(peer).filter(|_| pace.expects_lateness || (pace.is_patient && !is_congested_late));
         let slow = slow_since.map_or(Instant::ZERO, |since| since.plus(suspicion_time * MAX_MULTIPLIER).instant());
 
         // This process has run for a while since its pause.

@@ -61,25 +61,13 @@ fn former_queue_explains_a_silence_only_while_the_host_is_up() {
         let mut congestion = calm();
         answer(&mut congestion, 100..105, if has_queued { 1 } else { 1_000 }, after(LATE));
         congestion.note_accepted_probe(secs(accepted_at), NodeHash(probed));
-        congestion.may_delay(secs(204), NodeHash(1), secs(200)..=secs(203))
+        congestion.may_delay(secs(204), NodeHash(1), secs(200))
     };
     assert!(explains(true, 202, 1));
 
     assert!(!explains(false, 202, 1), "a frozen process, on a link that has never shown a queue");
     assert!(!explains(true, 199, 1), "the host may have vanished since");
     assert!(!explains(true, 202, 2), "another host");
-}
-
-#[test]
-fn throttling_after_the_accusation_explains_only_the_silence_of_a_host_that_is_up() {
-    let explains = |throttled_at, probed| {
-        let mut congestion = calm();
-        congestion.note_hanging_handshakes(secs(throttled_at));
-        congestion.note_accepted_probe(secs(202), NodeHash(probed));
-        congestion.may_delay(secs(205), NodeHash(1), secs(200)..=secs(203))
-    };
-    assert!(explains(203, 2) && explains(204, 1));
-    assert!(!explains(204, 2), "the news of the death has filled the link");
 }
 
 #[test]

@@ -28,7 +28,10 @@ pub(super) struct Now {
 }
 
 pub(super) struct Table {
-    entries: BTreeMap<String, Entry>,
+    /// The entries that may need a commit without a write. The background visits only these.
+    watched: BTreeMap<String, Entry>,
+    /// The others: they have no lifetime, and the store is up to date on them.
+    settled: BTreeMap<String, Entry>,
     /// The key-values in the settings.
     configured: BTreeMap<String, String>,
     /// From when a write takes the pending changes along again.
@@ -61,14 +64,15 @@ impl Table {
             let deadline = left.map(|left| now.instant + duration(left));
             (row.key.clone(), Entry::new(row, deadline))
         });
-        Table { entries: entries.collect(), configured: BTreeMap::new(), next_scan: now.instant }
+        let (settled, watched) = entries.partition(|(_, entry)| entry.is_settled());
+        Table { watched, settled, configured: BTreeMap::new(), next_scan: now.instant }
     }
 
     /// Adopts the settings. They override the writes to keys that were edited, or that now belong to a check. But a
     /// drain stays unless the settings now have another mode.
     pub(super) fn configure(&mut self, settings: &Settings, now: Now) {
         self.configured = settings.node.key_values.iter().cloned().collect();
-        for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.is_overridden) {
+        for (key, entry) in self.watched.iter_mut().chain(&mut self.settled).filter(|(_, entry)| !entry.is_overridden) {
             let is_checked = settings.checks.iter().any(|check| check.writes(key));
             let setting = self.configured.get(key);
             let drains = |value: &str| is_drain(key, value);
@@ -80,45 +84,49 @@ impl Table {
                 entry.is_overridden = true;
             }
         }
+        self.watched.extend(self.settled.extract_if(.., |_, entry| !entry.is_settled()));
     }
 
     /// Returns whether any row sets a key or hides a setting.
     pub(super) fn has_keys(&self, now: Now) -> bool {
-        self.entries.values().any(|entry| entry.value(now).is_some() || entry.stored.setting.is_some())
+        self.entries().any(|(_, entry)| entry.value(now).is_some() || entry.stored.setting.is_some())
     }
 
     pub(super) fn has_overridden(&self) -> bool {
-        self.entries.values().any(|entry| entry.is_overridden || entry.setting != entry.stored.setting)
+        self.watched.values().any(|entry| entry.is_overridden || entry.setting != entry.stored.setting)
     }
 
+    /// Returns the writes that still apply, in the order of their keys.
     pub(super) fn restore(&self, now: Now) -> Vec<(String, Stored)> {
-        let applying = self.entries.iter().filter(|(_, entry)| !entry.is_overridden);
+        let applying = self.entries().filter(|(_, entry)| !entry.is_overridden);
         let stored = |entry: &Entry| match entry.value(now) {
             Some(value) => Stored::Value(value.to_owned()),
             None if entry.is_missed() => Stored::Lapsed,
             None => Stored::Deleted,
         };
-        applying.map(|(key, entry)| (key.clone(), stored(entry))).collect()
+        let mut writes: Vec<_> = applying.map(|(key, entry)| (key.clone(), stored(entry))).collect();
+        writes.sort_by(|(a, _), (b, _)| a.cmp(b));
+        writes
     }
 
     pub(super) fn review_lapses(&mut self, is_expected: impl Fn(&str) -> bool, now: Now) {
-        for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.value(now).is_none()) {
+        for (key, entry) in self.watched.iter_mut().filter(|(_, entry)| entry.value(now).is_none()) {
             entry.is_unmissed = !is_expected(key);
         }
     }
 
     pub(super) fn deadlines(&self) -> impl Iterator<Item = (&str, Instant)> {
-        let applying = self.entries.iter().filter(|(_, entry)| !entry.is_overridden);
+        let applying = self.watched.iter().filter(|(_, entry)| !entry.is_overridden);
         applying.filter_map(|(key, entry)| Some((key.as_str(), entry.deadline?)))
     }
 
     pub(super) fn stored(&self, key: &str) -> Option<&Row> {
-        self.entries.get(key).map(|entry| &entry.stored)
+        self.watched.get(key).or_else(|| self.settled.get(key)).map(|entry| &entry.stored)
     }
 
     /// Returns the entry that this write would only renew. It may have expired.
     pub(super) fn matching(&mut self, key: &str, value: &str, lifetime: Lifetime) -> Option<&mut Entry> {
-        self.entries.get_mut(key).filter(|entry| {
+        self.watched.get_mut(key).or_else(|| self.settled.get_mut(key)).filter(|entry| {
             !entry.is_overridden
                 && entry.stored.value.as_deref() == Some(value)
                 && entry.lifetime_ms() == lifetime_ms(lifetime)
@@ -139,18 +147,19 @@ impl Table {
 
     /// Notes a write that is stored, and that was published at `now`.
     pub(super) fn replace(&mut self, key: &str, row: Option<Row>, now: Now) {
-        self.entries.remove(key);
+        self.watched.remove(key);
+        self.settled.remove(key);
         if let Some(stored) = row {
             let mut entry = Entry::new(stored, None);
             entry.renew(now);
-            self.entries.insert(key.to_owned(), entry);
+            self.insert(key.to_owned(), entry);
         }
     }
 
     /// Returns the changes that would bring the store up to date.
     pub(super) fn pending(&self, now: Now) -> Changes {
         let mut changes = Changes::new();
-        for (key, entry) in &self.entries {
+        for (key, entry) in &self.watched {
             if entry.is_overridden {
                 changes.insert(key.clone(), None);
                 continue;
@@ -180,7 +189,7 @@ impl Table {
     }
 
     /// Returns the pending changes that a write takes along, since steady writes would keep them waiting. Finding them
-    /// visits all rows, so only one write in each [`SYNC_INTERVAL`] gets any.
+    /// visits all watched rows, so only one write in each [`SYNC_INTERVAL`] gets any.
     pub(super) fn pending_for_write(&mut self, now: Now) -> Changes {
         if now.instant < self.next_scan {
             return Changes::new();
@@ -192,22 +201,36 @@ impl Table {
     /// Notes that changes from [`pending`](Table::pending) are on the disk.
     pub(super) fn committed(&mut self, changes: Changes, now: Now) {
         for (key, row) in changes {
-            let Some(entry) = self.entries.get_mut(&key) else { unreachable!("only a commit removes an entry") };
+            let Some(mut entry) = self.watched.remove(&key) else { unreachable!("only a commit ends a watch") };
             match row {
                 Some(row) if row.value.is_some() && row.expires_ms != Some(row.written_ms) => entry.stored = row,
                 // The key was renewed while its expiry was being stored, so it is pending again.
                 _ if entry.value(now).is_some() => {}
                 Some(lapse) if lapse.value.is_some() => entry.stored = lapse,
                 Some(deletion) => (entry.stored, entry.deadline) = (deletion, None),
-                None => drop(self.entries.remove(&key)),
+                None => continue,
             }
+            self.insert(key, entry);
         }
+    }
+
+    fn entries(&self) -> impl Iterator<Item = (&String, &Entry)> {
+        self.watched.iter().chain(&self.settled)
+    }
+
+    fn insert(&mut self, key: String, entry: Entry) {
+        let entries = if entry.is_settled() { &mut self.settled } else { &mut self.watched };
+        entries.insert(key, entry);
     }
 }
 
 impl Entry {
     fn new(stored: Row, deadline: Option<Instant>) -> Entry {
         Entry { setting: stored.setting.clone(), stored, deadline, is_overridden: false, is_unmissed: false }
+    }
+
+    fn is_settled(&self) -> bool {
+        self.deadline.is_none() && !self.is_overridden && self.setting == self.stored.setting
     }
 
     /// Returns whether the end of its lifetime is the lapse of an instance.
@@ -297,6 +320,30 @@ mod tests {
         table.matching("k", "v", LIFETIME).unwrap().renew(after(now, 500));
         let taken = [500, 501, 1_499, 1_500].map(|ms| table.pending_for_write(after(now, ms)).len());
         assert_eq!(taken, [1, 0, 0, 1]);
+    }
+
+    #[test]
+    fn only_keys_with_a_lifetime_are_watched() {
+        let now = Now { instant: Instant::now(), unix_ms: 5_000 };
+        let lasting = Row { key: "a".into(), expires_ms: None, ..row(5_000) };
+        let mut table = Table::new(vec![lasting, Row { setting: Some("s".into()), ..row(5_000) }], now);
+        table.configured.insert("k".into(), "s".into());
+        let watched = |table: &Table| table.watched.keys().cloned().collect::<Vec<_>>();
+        assert_eq!(watched(&table), ["k"]);
+        assert!(table.restore(now).iter().map(|(key, _)| key).eq(["a", "k"]));
+
+        for (lifetime, expected) in [(LIFETIME, &["a", "k"][..]), (Lifetime::Forever, &["k"])] {
+            table.replace("a", table.row_for("a", Some("v"), lifetime, now), now);
+            assert_eq!(watched(&table), expected);
+            assert!(table.matching("a", "v", lifetime).is_some());
+            assert_eq!(table.restore(now).len(), 2);
+        }
+
+        // The expired key stays as a deletion, which hides its setting.
+        let later = after(now, 4_000);
+        table.committed(table.pending(later), later);
+        assert!(watched(&table).is_empty());
+        assert_eq!(table.stored("k").unwrap().value, None);
     }
 
     #[test]

@@ -12,6 +12,8 @@ use super::Costs;
 use crate::agent::{DEADLINE, WAIT};
 
 const REQUESTS: u32 = 50;
+/// An agent still works through its stored keys after it has begun to answer. That counts as part of the start.
+const START: Duration = Duration::from_secs(15);
 /// The routes whose answers need not grow with one host's keys.
 const BRIEF: [&str; 6] = ["/v1/members", "/v1/owners/k", "/v1/stats", "/v1/liveness", "/metrics", "/readyz"];
 
@@ -43,6 +45,11 @@ impl Subject {
         Ok(self.agent.process.cpu_time()?.saturating_sub(before) / count)
     }
 
+    fn time_start(&self) -> Result<Duration> {
+        sleep(START);
+        self.agent.process.cpu_time()
+    }
+
     fn time_get(&self, path: &str) -> Result<Duration> {
         self.time(REQUESTS, |_| self.agent.api.call("GET", path, "").map(drop))
     }
@@ -65,7 +72,7 @@ pub(super) fn keys(program: &Path, folder: &Path, size: u32) -> Result<Costs> {
     first.agent.leave(DEADLINE)?;
 
     let subject = Subject::start(program, folder, &name, &[])?;
-    costs.add_for_each("a start", size, subject.agent.process.cpu_time()?);
+    costs.add_for_each("a start", size, subject.time_start()?);
     costs.add("PUT a new value", subject.time(REQUESTS, |number| subject.put("key-1", &number.to_string()))?);
     costs.add("DELETE", subject.time(REQUESTS, |number| subject.agent.api.delete(&format!("key-{}", number + 2)))?);
     for path in BRIEF.into_iter().chain(["/v1/keys/key-1", "/v1/services", "/v1/history", "/v1/members?problems=true"])
@@ -89,7 +96,7 @@ pub(super) fn leases(program: &Path, folder: &Path, size: u32) -> Result<Costs> 
     first.agent.leave(DEADLINE)?;
 
     let subject = Subject::start(program, folder, &name, &[])?;
-    costs.add_for_each("a start", size, subject.agent.process.cpu_time()?);
+    costs.add_for_each("a start", size, subject.time_start()?);
     costs.add("a second at rest", subject.time_rest()?);
     costs.add("a renewal", subject.time(4 * REQUESTS, |number| register(&subject, number % size))?);
     for path in BRIEF.into_iter().chain(["/v1/keys/service.job-1", "/v1/services/job-1"]) {

@@ -1,27 +1,23 @@
-//! Reads a process's state and resource usage from `/proc`.
+//! Reads a process's state and resource usage on Linux.
 
 use std::fs;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
 use crate::process::Running;
 
 impl Running {
-    /// Returns the CPU time of all the process's threads, to the nanosecond: 10 ms ticks are too coarse for an idle
-    /// process.
+    /// Returns the CPU time of all the process's threads, also of those that have ended. The 10 ms ticks of `/proc` are too
+    /// coarse for an idle process.
     pub fn cpu_time(&self) -> Result<Duration> {
-        let threads = fs::read_dir(format!("/proc/{}/task", self.child().id())).context("the process has ended")?;
-        let mut ran = 0;
-        for thread in threads {
-            let path = thread?.path().join("schedstat");
-            // The thread has exited in the meantime.
-            let Ok(text) = fs::read_to_string(&path) else { continue };
-            let time = text.split(' ').next().and_then(|time| time.parse::<u64>().ok());
-            ran += time.with_context(|| format!("no time in {}: {text:?}", path.display()))?;
+        cfg_select! {
+            target_os = "linux" => {
+                let clock = nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(self.child().id().try_into()?));
+                Ok(clock.and_then(nix::time::clock_gettime).context("the process has ended")?.into())
+            }
+            _ => anyhow::bail!("only Linux can measure another process's CPU time"),
         }
-        ensure!(ran > 0, "this kernel does not count how long threads run; it needs CONFIG_SCHED_INFO");
-        Ok(Duration::from_nanos(ran))
     }
 
     /// Returns the process's resident memory in bytes.
@@ -64,7 +60,11 @@ impl Running {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::io::{self, Write};
     use std::process::Command;
+    use std::{env, thread};
+
+    use nix::time::{ClockId, clock_gettime};
 
     use super::*;
 
@@ -75,5 +75,21 @@ mod tests {
         let (time, memory) = (running.cpu_time().unwrap(), running.memory().unwrap());
         assert!(time > Duration::from_millis(1), "{time:?}");
         assert!((1e5..1e8).contains(&memory), "{memory}");
+    }
+
+    #[test]
+    fn cpu_time_includes_a_thread_that_has_ended() {
+        let work = Duration::from_millis(200);
+        if env::var_os("IS_SUBJECT").is_some() {
+            let own_time = || Duration::from(clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).unwrap());
+            thread::spawn(move || while own_time() < work {}).join().unwrap();
+            writeln!(io::stdout(), "\nevent=ready").unwrap();
+            return thread::sleep(Duration::from_secs(60));
+        }
+
+        let mut command = Command::new(env::current_exe().unwrap());
+        command.arg("cpu_time_includes_a_thread_that_has_ended").env("IS_SUBJECT", "1");
+        let time = Running::start(&mut command, "event=ready").unwrap().cpu_time().unwrap();
+        assert!(time >= work, "{time:?}");
     }
 }

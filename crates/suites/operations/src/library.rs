@@ -183,7 +183,6 @@ impl Site {
         let Host { name, ip, .. } = &self.hosts[host];
         let seeds = SEEDS.replace(',', " --seed ");
         let addresses = format!("--listen {ip}:7000 --seed {seeds} --http 127.0.0.1:8000 --dns 127.0.0.1:8600");
-        // The released agent ignores these variables, but would refuse the flags.
         let open = "TIDINGS_ALLOW_PLAINTEXT=true TIDINGS_CLUSTER_ID=library TIDINGS_HTTP_ALLOW_ANONYMOUS=true";
         let agent = format!("tidings agent --name {name} --config /run/agent.toml {addresses}");
         self.start(host, 7000, &format!("exec env {open} {agent}"))

@@ -36,18 +36,10 @@ pub(crate) struct Datagrams {
     pub(crate) unanswered: u64,
 }
 
-/// The variable that lets an agent do without a key. Agents that need none ignore it.
-pub(crate) const PLAINTEXT: (&str, &str) = ("TIDINGS_ALLOW_PLAINTEXT", "true");
-
 /// Starts an agent with `flags` and an HTTP API on a free port. It needs no key.
 pub(crate) fn start(program: &Program, flags: &[String]) -> Result<Agent> {
-    start_with(program, flags, &[PLAINTEXT])
-}
-
-/// Like [`start`], with `variables` in place of [`PLAINTEXT`].
-pub(crate) fn start_with(program: &Program, flags: &[String], variables: &[(&str, &str)]) -> Result<Agent> {
     let mut command = Command::new(program.path());
-    command.env_remove(PLAINTEXT.0).envs(variables.iter().copied());
+    command.env("TIDINGS_ALLOW_PLAINTEXT", "true");
     command.args(["agent", "--http", "127.0.0.1:0"]).args(flags);
     command.env_remove("RUST_LOG").env_remove("TIDINGS_HTTP_TOKEN");
     Agent::start(&mut command, PATIENCE)

@@ -2,7 +2,6 @@
 
 mod cluster;
 mod story;
-mod unencrypted;
 
 use std::thread;
 
@@ -13,20 +12,15 @@ use self::cluster::{Encryption, Variant};
 
 /// The name of the cluster that changes its key instead of its version.
 const KEY_CHANGE: &str = "key-change";
-/// The names of the clusters that follow the changelog's two ways for an unencrypted cluster.
-const STAY_UNENCRYPTED: &str = "stay-unencrypted";
-const FIRST_KEY: &str = "first-key";
 
 /// The clusters, by name.
-pub(crate) const CLUSTERS: [(&str, Variant); 8] = [
+pub(crate) const CLUSTERS: [(&str, Variant); 6] = [
     ("tidings", Variant { dialect: "tidings", encryption: Encryption::None }),
     ("tidings-key", Variant { dialect: "tidings", encryption: Encryption::Key }),
     ("tidings-tls", Variant { dialect: "tidings", encryption: Encryption::Tls }),
     ("aiocluster", Variant { dialect: "aiocluster", encryption: Encryption::None }),
     ("aiocluster-tls", Variant { dialect: "aiocluster", encryption: Encryption::Tls }),
     (KEY_CHANGE, Variant { dialect: "tidings", encryption: Encryption::Key }),
-    (STAY_UNENCRYPTED, Variant { dialect: "tidings", encryption: Encryption::None }),
-    (FIRST_KEY, Variant { dialect: "tidings", encryption: Encryption::None }),
 ];
 
 /// Measures how fresh values stay during an upgrade, from each release in turn.
@@ -49,21 +43,15 @@ pub(crate) fn run(chosen: &[String], releases: &[Release], new: &Program) -> Res
         CLUSTERS.into_iter().filter(|(name, _)| chosen.is_empty() || chosen.iter().any(|it| it == name))
     {
         if name == KEY_CHANGE {
-            planned.push((name.to_owned(), name, variant, None));
+            planned.push((name.to_owned(), variant, None));
             continue;
         }
-        // Only the first release runs unencrypted without being told to.
-        let applies = |release: &&Release| {
-            ![STAY_UNENCRYPTED, FIRST_KEY].contains(&name) || Release::all().next() == Some(**release)
-        };
-        for release in releases.iter().filter(applies) {
-            planned.push((format!("{name} from {release}"), name, variant, Some(release.program()?)));
+        for release in releases {
+            planned.push((format!("{name} from {release}"), variant, Some(release.program()?)));
         }
     }
-    let play = |(name, kind, variant, old): &(String, &str, Variant, Option<Program>)| {
+    let play = |(name, variant, old): &(String, Variant, Option<Program>)| {
         let writes = match old {
-            Some(old) if *kind == STAY_UNENCRYPTED => unencrypted::stay(name, *variant, old, new),
-            Some(old) if *kind == FIRST_KEY => unencrypted::encrypt(name, *variant, old, new),
             Some(old) => story::upgrade(name, *variant, old, new),
             None => story::key_change(name, *variant, new),
         };

@@ -35,7 +35,7 @@ pub const FORMAT: u32 = 13;
 pub(super) const FIRST_WITH_SUMMARY: u32 = 13;
 
 /// The commit that first wrote each released format. That commit can replay such recordings.
-pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 11] = [
+pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 12] = [
     (2, "3cc0002"),
     (3, "63bdc72"),
     (4, "853b2dc"),
@@ -47,6 +47,7 @@ pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 11] = [
     (10, "65c559d"),
     (11, "276d219"),
     (12, "ed416ffe"),
+    (13, "b960f7de"),
 ];
 
 pub(super) const MAGIC: [u8; 8] = *b"TIDINGS\n";

@@ -16,7 +16,7 @@ use crate::linux::view::View;
 const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the command `tidings agent` on this host. The agent needs neither a key nor a token, because nobody else can
-/// reach the hosts. Released agents ignore the variables for that, but would refuse the flags.
+/// reach the hosts.
 pub(crate) fn command(program: &Program, host: &Host) -> Command {
     let mut command = host.namespace().command(program.path());
     command.arg("agent").env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_harness::{Agent, Attempt, KeyFile, Program, Wait, free_port};
 
-use crate::agent::{self, Datagrams, Keys, PATIENCE, PLAINTEXT};
+use crate::agent::{self, Datagrams, Keys, PATIENCE};
 
 /// How long an update may take to reach every agent. It is generous; a passing run never waits it out.
 const NEWS: Duration = Duration::from_secs(90);
@@ -98,17 +98,6 @@ impl Cluster {
 
     /// Starts `program` as the member `name`, after checking and stopping its previous agent, if any.
     pub(crate) fn run(&self, name: &str, program: &Program) -> Result<()> {
-        self.run_with(name, program, &["--cluster-id", "upgrade"], &[PLAINTEXT])
-    }
-
-    /// Like [`run`](Cluster::run), but the cluster id and the permission to do without a key are up to the caller.
-    pub(crate) fn run_with(
-        &self,
-        name: &str,
-        program: &Program,
-        more: &[&str],
-        variables: &[(&str, &str)],
-    ) -> Result<()> {
         let place = self.place(name)?;
         let (former, keys) = {
             let mut member = place.member();
@@ -118,21 +107,9 @@ impl Cluster {
             // If its farewell reaches too few members and one declares it dead, a later check reports that.
             agent::check(&agent).and_then(|()| agent.leave(PATIENCE)).with_context(|| format!("the former {name}"))?;
         }
-        let mut flags = self.flags(place, &keys);
-        flags.extend(more.iter().map(|flag| flag.to_string()));
-        let agent = agent::start_with(program, &flags, variables).with_context(|| format!("the agent {name}"))?;
+        let agent = agent::start(program, &self.flags(place, &keys)).with_context(|| format!("the agent {name}"))?;
         place.member().agent = Some(agent);
         Ok(())
-    }
-
-    /// Returns the gossip address of the member `name`.
-    pub(crate) fn address(&self, name: &str) -> Result<&str> {
-        Ok(&self.place(name)?.address)
-    }
-
-    /// Returns the address of the API of the member `name`.
-    pub(crate) fn http(&self, name: &str) -> Result<String> {
-        Ok(self.place(name)?.member().agent.as_ref().context("the agent does not run")?.http()?.to_owned())
     }
 
     fn place(&self, name: &str) -> Result<&Place> {
@@ -140,7 +117,7 @@ impl Cluster {
     }
 
     fn flags(&self, place: &Place, keys: &Keys) -> Vec<String> {
-        let mut flags = vec!["--name", &place.name, "--listen", &place.address];
+        let mut flags = vec!["--cluster-id", "upgrade", "--name", &place.name, "--listen", &place.address];
         // Use generous timeouts, so that a busy machine does not fail the test.
         flags.extend(["--gossip-interval", "500ms", "--detection-suspicion-time", "20s"]);
         flags.extend(["--failure-detector-phi-threshold", "40", "--dialect", self.variant.dialect]);

@@ -60,7 +60,7 @@ pub(super) fn freshness(name: &str, variant: Variant, old: &Program, new: &Progr
     })
 }
 
-pub(super) fn under_a_writer(cluster: &Cluster, story: impl FnOnce() -> Result<()>) -> Result<u64> {
+fn under_a_writer(cluster: &Cluster, story: impl FnOnce() -> Result<()>) -> Result<u64> {
     thread::scope(|scope| {
         let writer = scope.spawn(|| cluster.keep_writing());
         let done = story();
@@ -119,7 +119,7 @@ fn change_keys(cluster: &Cluster, names: &[&str], program: &Program) -> Result<(
     cluster.tell("all have another key than their first one")
 }
 
-pub(super) fn stay_together(cluster: &Cluster) -> Result<()> {
+fn stay_together(cluster: &Cluster) -> Result<()> {
     thread::sleep(LONG_ENOUGH);
     cluster.agrees()
 }

@@ -74,7 +74,7 @@ fn sample_with_every_kind_of_data_loads_completely() {
 #[test]
 fn sample_with_all_files_loads_completely() {
     let directory = Directory::from_sample("1-all-files");
-    let mut agent = directory.agent(&[&FLAGS[..], &SEED].concat());
+    let agent = directory.agent(&[&FLAGS[..], &SEED].concat());
     agent.process.logs("dialling remembered members");
     has_everything(&agent, "three", [4_953_167_845_039, 4_953_167_845_239]);
 }

@@ -193,7 +193,7 @@ fn live_member_refusing_connections_is_suspected_at_most_once() {
             refuse_in_turn(seed, nodes as usize, loss, seconds.into(), reuses, most_suspicions)
         };
         if is_tcp_only(seed) && loss > 0.0 {
-            // On kept connections, the member is suspected more often; see "Open checks" in docs/limits.md.
+            // On kept connections, the member is suspected more often; see "Known failures" in docs/limits.md.
             wrong.extend(run(false, 1).into_iter().chain(run(true, 6)));
         } else {
             wrong.extend(run(true, 1));

@@ -42,6 +42,7 @@ enum Scenario {
     Reload,
     NoGossip,
     FailingService,
+    LastBackend,
     SilentBackend,
     InvalidValues,
 }
@@ -62,6 +63,7 @@ pub(crate) fn check(args: &NginxArgs, program: &Path, folder: &Path) -> Result<(
             Scenario::Reload => reload(site),
             Scenario::NoGossip => no_gossip(site),
             Scenario::FailingService => failing_service(site),
+            Scenario::LastBackend => last_backend(site),
             Scenario::SilentBackend => silent_backend(site),
             Scenario::InvalidValues => invalid_values(site),
         }?;
@@ -209,6 +211,17 @@ fn failing_service(site: &mut Site) -> Result<()> {
         served_by(site, &BACKENDS)?;
     }
     Ok(())
+}
+
+fn last_backend(site: &Site) -> Result<()> {
+    let on_backends = |command| BACKENDS.into_iter().try_for_each(|backend| site.hosts[backend].run(command).map(drop));
+    on_backends("tidings drain --force")?;
+    WAIT.until("an upstream without a server", || Ok(site.upstream()?.contains(" down;")))?;
+    WAIT.until("a refusal by nginx", || Ok(get(site.hosts[PROXY].ip).is_err()))?;
+
+    on_backends("tidings undrain")?;
+    served_by(site, &BACKENDS)?;
+    passed("the last backend gets no request while it is drained")
 }
 
 /// With retries, which are off here, nginx would go on to the next backend.

@@ -118,6 +118,8 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: STATE_DIRECTORY, value: /var/lib/tidings}
+            # For the commands that `kubectl exec` runs.
+            - {name: TIDINGS_HTTP_TOKEN_FILE, value: /etc/tidings-token/token}
           ports:
             - {name: gossip, containerPort: 7000}
             - {name: gossip-udp, containerPort: 7000, protocol: UDP}

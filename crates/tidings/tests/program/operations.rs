@@ -141,12 +141,51 @@ fn agent_accepts_the_systemd_config_file() {
     assert!(unit.contains(" --data-dir %S/tidings\n") && unit.contains("\nStateDirectory=tidings\n"), "{unit}");
 }
 
-#[test]
-fn agent_accepts_the_kubernetes_manifest_config() {
-    let manifest = read("kubernetes.yaml");
+/// Returns the settings file in the Kubernetes `manifest`.
+fn config_map(manifest: &str) -> String {
     let (_, block) = manifest.split_once("  agent.toml: |\n").unwrap();
     let lines = block.lines().map_while(|line| if line.is_empty() { Some("") } else { line.strip_prefix("    ") });
-    let text = lines.collect::<Vec<_>>().join("\n");
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The pod's files are in a temporary directory, and its addresses on loopback.
+#[test]
+#[cfg(feature = "key")]
+fn commands_of_the_manual_work_in_the_kubernetes_pod() {
+    use crate::support::agent::Agent;
+    use crate::support::tidings::with_input;
+    use crate::support::{command, write_secret};
+
+    let root = tempfile::tempdir().unwrap();
+    let at = |path: &str| format!("{}/{path}", root.path().display());
+    let manifest = read("kubernetes.yaml").replace("/etc/", &at("")).replace("/var/lib/", &at(""));
+    let (old, new) = ("1f".repeat(16) + &"2e".repeat(16), "3d".repeat(16) + &"4c".repeat(16));
+    for (name, secret) in
+        [("key", &*old), ("token", "the-token-that-can-write"), ("read-token", "the-token-of-readers")]
+    {
+        std::fs::create_dir(at(&format!("tidings-{name}"))).unwrap();
+        write_secret(at(&format!("tidings-{name}/{name}")), secret);
+    }
+    std::fs::write(at("agent.toml"), config_map(&manifest).replace(r#"["tidings:7000"]"#, "[]")).unwrap();
+
+    let variables = manifest.lines().filter_map(|line| line.trim().strip_prefix("- {name: ")?.strip_suffix('}'));
+    let mut env = Vec::from_iter(variables.filter_map(|pair| pair.split_once(", value: ")));
+    let agent = Agent::start_with("tidings-0", &["--config", &at("agent.toml")], &env);
+    let api = agent.http();
+    env.push(("TIDINGS_API", &api));
+    let exec = |words: &str| with_input(command(&Vec::from_iter(words.split(' ')), &env), b"").listed();
+
+    let before = exec("get cluster.key");
+    write_secret(at("tidings-key/key"), format!("{old}\n{new}"));
+    for line in read("../operations.md").lines() {
+        line.strip_prefix("    kubectl exec tidings-0 -- /usr/local/bin/tidings ").map(exec);
+    }
+    assert_eq!(exec("get cluster.key").split(' ').count(), before.split(' ').count() + 1);
+}
+
+#[test]
+fn agent_accepts_the_kubernetes_manifest_config() {
+    let text = config_map(&read("kubernetes.yaml"));
     let file = std::env::temp_dir().join(format!("tidings-kubernetes-{}.toml", std::process::id()));
     std::fs::write(&file, text).unwrap();
     let out = printed(&file, &["--name=tidings-0", "--advertise=10.0.0.7:7000"]);

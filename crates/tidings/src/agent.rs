@@ -33,7 +33,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use tidings_http::internal::{AgentOptions, catalogue_of, history_of, is_this_machine, open_to_all};
-use tidings_http::{Api, ApiBuilder};
+use tidings_http::{Api, ApiBuilder, Token};
 use tidings_tokio::{Cluster, Tokio};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Notify, oneshot};
@@ -53,7 +53,7 @@ use self::services_file::ServicesFile;
 use self::shared_keys::SharedKeys;
 use self::tokens::Tokens;
 use self::writer::Writer;
-use crate::generated_token::{self, Lock};
+use crate::generated_token::{self, Generated};
 use crate::logfmt::Line;
 use crate::stop::Stop;
 
@@ -105,8 +105,8 @@ async fn run_node(
     start::check_first(&loaded).await?;
 
     // Bind the ports before joining, so that peers never learn of a node that fails to start.
-    let port = match loaded.settings.http.listen {
-        Some(address) => Some(listen_http(address, &loaded, &mut tokens).await?),
+    let listener = match loaded.settings.http.listen {
+        Some(address) => Some(TcpListener::bind(address).await.map_err(|source| AgentError::Http { address, source })?),
         None => None,
     };
     let resolver = Resolver::of_system();
@@ -114,6 +114,7 @@ async fn run_node(
     open_files::share_out(&mut loaded.settings);
     let settings = &loaded.settings;
     let data_dir = start::prepare(&loaded)?;
+    let port = listener.map(|listener| guard_port(listener, settings, &mut tokens)).transpose()?;
 
     let monitor = Monitor::start(settings, &checks, resolver);
     let check_results = tokio::select! {
@@ -139,6 +140,7 @@ async fn run_node(
         log_filter: log.filter.clone(),
         tokens: tokens.has_full().then(|| Arc::new(tokens)),
         failures: Arc::clone(&failures),
+        thread: reload::ReloadThread::default(),
     });
     let leave = Arc::new(Notify::new());
     let api = api(&cluster, settings, &shared_keys, Arc::clone(&reconfigurer), dns.clone(), Arc::clone(&leave));
@@ -266,26 +268,28 @@ fn write_out(text: &str) -> io::Result<()> {
     }
 }
 
-/// Binds the API's port, and gives `tokens` a generated token if the API needs one.
-async fn listen_http(address: SocketAddr, loaded: &Loaded, tokens: &mut Tokens) -> Result<Port, AgentError> {
-    let refusal = |source| AgentError::Http { address, source };
-    let listener = TcpListener::bind(address).await.map_err(refusal)?;
-    if tokens.has_full() || loaded.settings.http.allows_anonymous {
+/// Gives `tokens` a generated token if the API at `listener` needs one.
+fn guard_port(listener: TcpListener, settings: &Settings, tokens: &mut Tokens) -> Result<Port, AgentError> {
+    if tokens.has_full() || settings.http.allows_anonymous {
         return Ok(Port::new(listener, ()));
     }
 
-    let path = generated_token::path_for(listener.local_addr().map_err(refusal)?);
-    let path = path.map_err(|source| AgentError::Token { path: None, source })?;
-    // With port 0, the next run has another address, and so another token.
-    let lock = Lock::take(&path, address.port() == 0);
-    let port = Port::new(listener, lock.map_err(|source| AgentError::Token { path: Some(path.clone()), source })?);
-    tokens.add_generated(&path)?;
+    let address = listener.local_addr().map_err(AgentError::Output)?;
+    // With port 0, the next run has another address, and so another file.
+    let is_temporary = settings.http.listen != Some(address);
+    let Generated { token, path, lock } =
+        generated_token::generate(address, settings.named_data_dir(), is_temporary).map_err(AgentError::Token)?;
+    let finding = match path.parent() == settings.named_data_dir() {
+        true => "Give that file to the commands with --token-file",
+        false => "This user's commands find it",
+    };
     info!(
-        "the API's token is in {}. This user's commands find it, and 'tidings ui' prints a link to the web UI. For other \
-         users, set http.token_file",
+        "the API's token is in {}. {finding}, and 'tidings ui' prints a link to the web UI. For other users, set \
+         http.token_file",
         path.display()
     );
-    Ok(port)
+    tokens.add_generated(Token::new(&token).expect("a generated token is valid"), path);
+    Ok(Port::new(listener, lock))
 }
 
 /// Configures the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.

@@ -110,7 +110,7 @@ pub(crate) const ALL: &[Scenario] = &[
     Scenario { name: "token", about: "the page asks for the agent's token and sends it", play: token::token },
     Scenario {
         name: "ui",
-        about: "the link from `tidings ui` opens the page, which hides the token and outlasts a restart",
+        about: "the link from `tidings ui` opens the page, which hides the token; a restart needs a new link",
         play: token::ui,
     },
     Scenario {

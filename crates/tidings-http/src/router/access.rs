@@ -191,8 +191,9 @@ fn authorized(name: &str, tokens: &AcceptedTokens, generated: Option<&Path>, req
         let detail = match generated.filter(|_| named_host(request).is_ok()) {
             Some(file) => {
                 let advice = format!(
-                    "The token is in {}, for the agent's user. If that file or its lock was deleted, restart the agent. \
-                     For other users, start the agent with http.token_file",
+                    "The agent generates a new token at each start, in {}, for its user. Read that file again, or run \
+                     'tidings ui' for a new link. If the file or its lock was deleted, restart the agent. For other \
+                     users, start the agent with http.token_file",
                     file.display()
                 );
                 warn!("the API refused a request without its token. {advice}");

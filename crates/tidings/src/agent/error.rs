@@ -3,12 +3,12 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use tidings_tokio::StartError;
 
 use super::config::ConfigError;
 use super::data_dir::OpenError;
+use crate::generated_token::Nowhere;
 
 #[derive(Debug)]
 pub(crate) enum AgentError {
@@ -20,11 +20,7 @@ pub(crate) enum AgentError {
         address: SocketAddr,
         source: io::Error,
     },
-    /// The API's token could not be generated.
-    Token {
-        path: Option<PathBuf>,
-        source: io::Error,
-    },
+    Token(Nowhere),
     #[cfg(feature = "dns")]
     Dns {
         address: SocketAddr,
@@ -78,13 +74,7 @@ impl fmt::Display for AgentError {
                     "--http: cannot listen on {address} ({source}); use a free port, or port 0 to get any free port"
                 )
             }
-            AgentError::Token { path, source } => write!(
-                f,
-                "cannot keep a token for the API{}: {source}. Set http.token_file (--http-token-file) to a file with a \
-                 token, which `openssl rand -hex 32` makes, or set HOME to a directory that only this agent's user can \
-                 write to",
-                path.as_ref().map(|path| format!(" in {}", path.display())).unwrap_or_default()
-            ),
+            AgentError::Token(error) => error.fmt(f),
             #[cfg(feature = "dns")]
             AgentError::Dns { address, source } => {
                 write!(f, "--dns: cannot listen on {address} ({source}); use a free port above 1023, such as 8600")

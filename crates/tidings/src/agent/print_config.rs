@@ -9,6 +9,7 @@ use super::config::{self, Loaded};
 use super::log::Log;
 use super::monitor::Prepared;
 use super::{AgentError, Tokens, start, write_out};
+use crate::generated_token;
 
 /// Prints the settings even if they are invalid, then fails if an agent would not start with them.
 pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) -> Result<ExitCode, AgentError> {
@@ -21,6 +22,13 @@ pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) ->
     loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));
     for (name, path) in absent {
         warn!("{name}: there is no {} on this machine, so it was not checked", shown_path(&path));
+    }
+    let http = &loaded.settings.http;
+    if http.listen.is_some()
+        && !(has_token || http.allows_anonymous)
+        && let Err(nowhere) = generated_token::check(loaded.settings.named_data_dir())
+    {
+        warn!("as this user, the agent would not start: it {nowhere}");
     }
     let checked = start::check(&loaded).and_then(|warnings| {
         warnings.iter().for_each(|warning| warn!("{warning}"));

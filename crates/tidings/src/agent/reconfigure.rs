@@ -36,6 +36,7 @@ pub(super) struct Reconfigurer {
     pub(super) log_filter: FilterHandle,
     pub(super) tokens: Option<Arc<Tokens>>,
     pub(super) failures: Arc<ReloadFailures>,
+    pub(super) thread: reload::ReloadThread,
 }
 
 /// Valid new settings, and how they differ from those in force.
@@ -86,32 +87,32 @@ impl Reconfigurer {
     /// Answers `POST /v1/reload`.
     pub(super) async fn reload(self: Arc<Self>, request: ReloadRequest) -> Result<Value, String> {
         let mut configuration = Arc::clone(&self.configuration).lock_owned().await;
-        let writer = Arc::clone(&self.writer);
 
         // Reading files blocks. Once begun, this also completes if the caller hangs up.
-        let done = tokio::task::spawn_blocking(move || match request.settings {
-            true => self.reload_all(&mut configuration, request.force),
-            false => self.reload_credentials(&configuration, request.force),
+        let this = Arc::clone(&self);
+        let done = self.thread.run(move || match request.settings {
+            true => this.reload_all(&mut configuration, request.force),
+            false => this.reload_credentials(&configuration, request.force),
         });
         let answer = done.await.map_err(|error| format!("the reload did not complete: {error}"))?;
 
-        writer.settle().await;
+        self.writer.settle().await;
         answer
     }
 
     /// Reloads the credentials and the settings, each even if the other fails. Only the log and the notices have the outcome.
     pub(super) async fn reload_what_works(self: Arc<Self>) {
         let mut configuration = Arc::clone(&self.configuration).lock_owned().await;
-        let writer = Arc::clone(&self.writer);
 
-        let done = tokio::task::spawn_blocking(move || {
-            let _ = self.failures.credentials.observe(reload::credentials(&self.cluster, false));
-            let _ = self.failures.settings.observe(self.reload_settings(&mut configuration));
+        let this = Arc::clone(&self);
+        let done = self.thread.run(move || {
+            let _ = this.failures.credentials.observe(reload::credentials(&this.cluster, false));
+            let _ = this.failures.settings.observe(this.reload_settings(&mut configuration));
         });
         if let Err(error) = done.await {
             error!("the reload did not complete: {error}");
         }
-        writer.settle().await;
+        self.writer.settle().await;
     }
 
     fn plan(&self, configuration: &Configuration) -> Result<Plan, AgentError> {

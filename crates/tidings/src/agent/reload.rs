@@ -1,11 +1,13 @@
 //! Reads the TLS files or the key file again.
 
 mod failures;
+mod thread;
 
 use tidings_tokio::Cluster;
 use tracing::{error, info};
 
 pub(super) use self::failures::ReloadFailures;
+pub(super) use self::thread::ReloadThread;
 use crate::words::{KEY_IDS, keys_in_use};
 
 /// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.

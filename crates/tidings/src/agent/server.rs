@@ -187,10 +187,10 @@ async fn serve(port: Port, app: Router, patience: Patience, mut stopped: oneshot
             }
         }
     }
-    // Nothing is accepted without the lock. A command would get 401, and give up instead of waiting for the restart.
-    drop(port);
     let _ = timeout(GRACE, graceful.shutdown()).await;
     connections.shutdown().await;
+    // Whoever takes the port next may be sent the token, and must have no connection left on which to use it.
+    drop(port);
 }
 
 /// A TCP stream that times out if the client's first byte is late, or if a write stays blocked.

@@ -81,20 +81,10 @@ impl Tokens {
         !self.accepted.borrow().full.is_empty()
     }
 
-    /// Takes the full token from the file in which the agent has generated it.
-    pub(super) fn add_generated(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let subject = "the file of the generated token";
-        let token = from_file(subject, path, self.allows_world_readable).map_err(|_| ConfigError::Value {
-            subject: subject.to_owned(),
-            value: shown_path(path),
-            advice: "it is damaged, or other users can read it; delete it, and the agent generates another token"
-                .into(),
-        })?;
+    /// Accepts the token that the agent has generated into `path`, and never reads that file.
+    pub(super) fn add_generated(&mut self, token: Token, path: PathBuf) {
         self.accepted.send_modify(|accepted| accepted.full = vec![token]);
-        lock(&self.files)[0] = Some(path.to_owned());
-        self.generated_file = Some(path.to_owned());
-        // This refuses a read-only token that is the same.
-        self.read_again().map(drop)
+        self.generated_file = Some(path);
     }
 
     /// Accepts what the files hold now, and returns the settings that then have two tokens. A file without a valid token

@@ -21,7 +21,7 @@ use super::address::ApiAddress;
 use super::args::{ApiArgs, DEFAULT_API};
 use super::error::{CommandError, Refusal};
 use super::output::complain;
-use super::token::{Token, generated_by};
+use super::token::{Token, bearer};
 use crate::generated_token::Holder;
 
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
@@ -188,7 +188,7 @@ impl Client {
         // moment before its lock.
         if response.status() == StatusCode::UNAUTHORIZED
             && (self.token.replace(sent.token.as_ref())?
-                || self.resolve().await.is_ok_and(|(_, holder)| holder.is_some()))
+                || !self.token.is_explicit() && self.resolve().await.is_ok_and(|(_, holder)| holder.is_some()))
         {
             (response, sent) = self.exchange(request).await?;
         }
@@ -203,10 +203,10 @@ impl Client {
         Ok((response.map_err(|problem| self.interrupted(problem))?, sent))
     }
 
-    /// Returns the API's addresses. Unless the user has named a token, also returns their agent at one of those.
+    /// Returns the API's addresses, and this user's agent with a generated token at one of those.
     async fn resolve(&self) -> io::Result<(Vec<SocketAddr>, Option<Holder>)> {
         let addresses = Vec::from_iter(lookup_host((self.api.host(), self.api.port())).await?);
-        let holder = if self.token.is_explicit() { None } else { addresses.iter().copied().find_map(Holder::of) };
+        let holder = addresses.iter().copied().find_map(Holder::of);
         Ok((addresses, holder))
     }
 
@@ -222,7 +222,8 @@ impl Client {
         if !holder.has_port() {
             return Err(io::Error::other("it has just stopped"));
         }
-        Ok((stream, Sent { token: generated_by(&holder), verified: Some(holder.address) }))
+        let token = if self.token.is_explicit() { self.token.header() } else { bearer(&holder.token) };
+        Ok((stream, Sent { token, verified: Some(holder.address) }))
     }
 
     async fn refusal(&self, response: Response<Incoming>) -> CommandError {

@@ -8,7 +8,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use axum::http::HeaderValue;
 
 use super::error::CommandError;
-use crate::generated_token::Holder;
 use crate::words::{plain, read};
 
 const TOKEN_VARIABLE: &str = "TIDINGS_HTTP_TOKEN";
@@ -80,11 +79,6 @@ impl TokenFile {
     }
 }
 
-/// Returns the header with the token that `holder` has generated. If that is unreadable, the agent's 401 names the file.
-pub(super) fn generated_by(holder: &Holder) -> Option<HeaderValue> {
-    bearer(&read(&holder.token_file).ok()?)
-}
-
 /// An empty variable is an error, as it is for the agent.
 fn variable(name: &'static str) -> Result<Option<OsString>, CommandError> {
     match std::env::var_os(name) {
@@ -93,7 +87,8 @@ fn variable(name: &'static str) -> Result<Option<OsString>, CommandError> {
     }
 }
 
-fn bearer(token: &str) -> Option<HeaderValue> {
+/// Returns the value of the header `Authorization` for `token`, unless that is invalid.
+pub(super) fn bearer(token: &str) -> Option<HeaderValue> {
     let token = plain(token);
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return None;

@@ -41,7 +41,9 @@ fn keep_from_home(command: &mut Command) {
     if !command.get_envs().any(|(name, _)| name == "HOME") {
         command.env("HOME", "/dev/null").env("TIDINGS_HTTP_ALLOW_ANONYMOUS", "true");
     }
-    command.env_remove("XDG_STATE_HOME");
+    if !command.get_envs().any(|(name, _)| name == "XDG_STATE_HOME") {
+        command.env_remove("XDG_STATE_HOME");
+    }
 }
 
 /// Lets the agent start without a key, unless the test has set or removed that variable.

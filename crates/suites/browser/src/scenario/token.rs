@@ -105,6 +105,8 @@ pub(super) fn ui(stage: &Stage) -> Result<()> {
     drop(agent);
     tab.shows("#alarm", "does not answer")?;
     let agent = stage.start(&again)?;
+    tab.shows("#asks-answer", "run 'tidings ui' for a new link")?;
+    tab.go(&link_of(&agent, None)?)?;
     tab.until("the page is connected again", "document.getElementById('link').dataset.link === 'up'")?;
     is_open(&tab, &agent)?;
 

@@ -18,8 +18,9 @@ const ALIKE: f64 = 0.7;
 /// An unknown name is cut to this length, and so is a faulty line. Either may be as long as the file.
 const MAX_NAME_CHARS: usize = 200;
 const MAX_LINE_CHARS: usize = 10_000;
-/// The most text in all settings files together. Parsing takes up to several hundred times as much memory.
-const MAX_BYTES: usize = 1 << 20;
+/// The most text in all settings files together. Parsing takes up to 600 times as much memory, which has to fit into the
+/// 256 MiB of the Kubernetes manifest.
+pub(super) const MAX_BYTES: usize = 128 << 10;
 
 /// Reads a settings file, and adds its size to the `total` of those before it.
 pub(super) fn read(path: &Path, total: &mut usize) -> Result<String, ConfigError> {
@@ -33,9 +34,9 @@ pub(super) fn read(path: &Path, total: &mut usize) -> Result<String, ConfigError
             subject: path.display().to_string(),
             value: "too large".to_owned(),
             advice: format!(
-                "all settings files together have a limit of {} MiB; check that this is the right file, and set larger \
+                "all settings files together have a limit of {} KiB; check that this is the right file, and set larger \
                  data through the API",
-                MAX_BYTES >> 20
+                MAX_BYTES >> 10
             ),
         }),
     }

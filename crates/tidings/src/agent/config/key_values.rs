@@ -11,6 +11,8 @@ use super::shown;
 use super::table::Setting;
 
 const MOVE_UP: &str = "a setting goes above the first line in [brackets], or into its own section";
+/// Each key repeats the names of its tables, so a small file could otherwise fill the memory.
+const MAX_KEY_BYTES: usize = 16 * super::file::MAX_BYTES;
 
 /// Replaces each float with its source text, so that `version = 1.10` is not published as `1.1`.
 pub(super) fn keep_digits(value: &mut DeValue<'_>) {
@@ -23,11 +25,22 @@ pub(super) fn keep_digits(value: &mut DeValue<'_>) {
 
 /// Converts all values to strings and joins nested tables into dotted keys, such as `service.orders`.
 pub(super) fn flatten(path: &Path, table: &Table) -> Result<Table, ConfigError> {
-    let mut flat = Table::new();
+    let (mut flat, mut key_bytes) = (Table::new(), 0);
     let mut open = vec![(String::new(), table)];
     while let Some((prefix, table)) = open.pop() {
         for (key, value) in table {
             let key = format!("{prefix}{key}");
+            key_bytes += key.len();
+            if key_bytes > MAX_KEY_BYTES {
+                return Err(ConfigError::Value {
+                    subject: format!("{}: key_values", path.display()),
+                    value: "too large".to_owned(),
+                    advice: format!(
+                        "with the names of their tables, its keys exceed {} MiB; shorten those",
+                        MAX_KEY_BYTES >> 20
+                    ),
+                });
+            }
             let wrong = |advice: &str| ConfigError::Value {
                 subject: format!("{}: the key {key:?} in key_values", path.display()),
                 value: shown(Given::Toml(value)),

@@ -20,9 +20,7 @@ impl Loaded {
 
     /// Refuses a data directory that cannot be one, because a file is in its place or in that of a parent.
     pub(super) fn check_data_dir(&self) -> Result<(), ConfigError> {
-        let Some(path) = self.settings.data_dir.as_ref().filter(|_| self.settings.has_data_dir()) else {
-            return Ok(());
-        };
+        let Some(path) = self.settings.named_data_dir() else { return Ok(()) };
         match path.ancestors().find(|part| part.exists()).filter(|part| !part.is_dir()) {
             Some(file) => {
                 let advice =

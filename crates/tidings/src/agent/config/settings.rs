@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings_tokio::Address;
@@ -35,6 +35,11 @@ impl Settings {
     /// Returns `false` for `data_dir = "none"`, which is the default of a build without data directories.
     pub(crate) fn has_data_dir(&self) -> bool {
         self.data_dir.as_ref().map_or(cfg!(feature = "data-dir"), |path| !path.as_os_str().eq_ignore_ascii_case("none"))
+    }
+
+    /// Returns the data directory, unless it is the default one or none.
+    pub(crate) fn named_data_dir(&self) -> Option<&Path> {
+        self.data_dir.as_deref().filter(|_| self.has_data_dir())
     }
 
     pub(crate) fn has_credentials(&self) -> bool {

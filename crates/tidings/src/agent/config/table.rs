@@ -98,7 +98,7 @@ const OWN_TOP_LEVEL: &[Setting] = &[
 const OWN_SECTIONS: &[Setting] = &[
     without_default("http.listen", "Address of the HTTP API and the web UI. Addresses other than loopback require http.token_file.",
         r#""127.0.0.1:8000""#, Socket(|s| &mut s.http.listen)),
-    without_default("http.token_file", "File with the token that callers must send. Alternatively, put the token itself in TIDINGS_HTTP_TOKEN. By default, the agent generates one in ~/.local/state/tidings.",
+    without_default("http.token_file", "File with the token that callers must send. Alternatively, put the token itself in TIDINGS_HTTP_TOKEN. By default, the agent generates one at each start, in ~/.local/state/tidings.",
         r#""/etc/tidings/token""#, File(|s| &mut s.http.token_file)),
     without_default("http.read_token_file", "File with a second token, which can only read: for Prometheus and tidings follow.",
         r#""/etc/tidings/read-token""#, File(|s| &mut s.http.read_token_file)),

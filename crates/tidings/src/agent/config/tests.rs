@@ -144,7 +144,7 @@ fn invalid_variable_is_an_error_for_every_setting_with_keywords() {
 #[test]
 fn settings_files_share_one_limit() {
     let directory = tempfile::tempdir().unwrap();
-    let half = format!("#{}\n", "x".repeat((1 << 19) - 2));
+    let half = format!("#{}\n", "x".repeat((64 << 10) - 2));
     let main = TemporaryFile::new("half", &half);
     let flags = ["--config", main.path(), "--config-dir", directory.path().to_str().unwrap()];
     fs::write(directory.path().join("a.toml"), &half).unwrap();
@@ -152,7 +152,7 @@ fn settings_files_share_one_limit() {
 
     fs::write(directory.path().join("b.toml"), "\n").unwrap();
     let error = load(&flags, &[]).map(drop).unwrap_err();
-    assert!(error.contains("b.toml is too large") && error.contains("limit of 1 MiB"), "{error}");
+    assert!(error.contains("b.toml is too large") && error.contains("limit of 128 KiB"), "{error}");
 }
 
 #[test]

@@ -1,13 +1,13 @@
 //! Where the data directory is if no setting names one. Later versions must find the same path.
 
 use std::path::{Path, PathBuf};
-use std::{env, fs, io};
+use std::{fs, io};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::store::{self, Owner};
-use crate::state_dir::state_dir;
+use crate::state_dir::{provided_dir, state_dir};
 
 /// Capitals are encoded too, since some file systems ignore case.
 const ENCODED: &AsciiSet = &{
@@ -24,9 +24,7 @@ const MAX_ENCODED: usize = 100;
 
 /// Returns `cluster=ID/name=NAME` in the directory that a service manager provides, or else in the user's.
 pub(super) fn default_for(owner: &Owner) -> io::Result<PathBuf> {
-    // systemd lists all directories of the unit.
-    let provided = env::var_os("STATE_DIRECTORY").and_then(|list| env::split_paths(&list).next());
-    let base = provided.filter(|path| !path.as_os_str().is_empty()).map_or_else(state_dir, Ok)?;
+    let base = provided_dir().map_or_else(state_dir, Ok)?;
     Ok(base.join(component("cluster", &owner.cluster_id)).join(component("name", &owner.name)))
 }
 

@@ -1,8 +1,8 @@
 //! Tests of the token that an agent generates by default. Each user here is a temporary home.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::thread;
@@ -10,6 +10,7 @@ use std::thread;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tidings_harness::STATE_DIRECTORY;
 
 use super::Agent;
 use crate::support::tidings::{Ended, with_input};
@@ -141,13 +142,13 @@ fn server_at_a_stopped_agents_port_learns_no_token_and_all_callers_resume() {
     let user = User::new();
     let http = own_address();
     let mut agent = user.agent("one", &["--http", &http, "--set", "k=0"]);
-    let token = agent.token.clone().unwrap();
     let mut follow = user.start(&["follow", "k", "--api", &http, "--", "cut", "-f3"]);
     let mut watch = user.start(&["watch", "--api", &http]);
     let mut listen = user.start(&["listen", "--api", &http]);
 
     for (run, signal) in [("1", Signal::KILL), ("2", Signal::TERM), ("3", Signal::TERM)] {
         eventually("three streams", || (agent.metric("tidings_event_streams") == 3.0).then_some(()));
+        let token = agent.token.take().unwrap();
         agent.process.signal(signal);
         agent.process.wait();
 
@@ -160,7 +161,6 @@ fn server_at_a_stopped_agents_port_learns_no_token_and_all_callers_resume() {
         }
 
         agent = user.agent("one", &["--http", &http, "--set", &format!("k={run}")]);
-        assert_eq!(agent.token.as_ref(), Some(&token), "a tab or a program keeps its token");
         follow.line("the new value", |line| line == run);
     }
 
@@ -173,11 +173,79 @@ fn server_at_a_stopped_agents_port_learns_no_token_and_all_callers_resume() {
 }
 
 #[test]
+fn token_that_is_sent_to_a_stopped_agents_port_never_works() {
+    let (user, http) = (User::new(), own_address());
+    let mut agent = user.agent("one", &["--http", &http, "--set", "k=0"]);
+    let file = user.token_file(&http).display().to_string();
+    let mut follow = user.start(&["follow", "k", "--api", &http, "--token-file", &file, "--", "cut", "-f3"]);
+    follow.line("the first value", |line| line == "0");
+
+    for (run, signal) in [("1", Signal::KILL), ("2", Signal::TERM)] {
+        let leaked = agent.token.take().unwrap();
+        agent.process.signal(signal);
+        agent.process.wait();
+        assert!(Stranger::at(&http).hears(&["key_prefix=k"]).contains(&leaked));
+
+        agent = user.agent("one", &["--http", &http, "--set", &format!("k={run}")]);
+        let current = agent.token.replace(leaked);
+        agent.call("GET", "/v1/state", b"").is_problem(401, "wrong-token", "tidings ui");
+        agent.token = current;
+        follow.line("the new value", |line| line == run);
+    }
+}
+
+#[test]
+fn stopping_agent_serves_no_request_once_its_port_is_free() {
+    let user = User::new();
+    let agent = user.agent("one", &[]);
+    let mut early = TcpStream::connect(agent.http()).unwrap();
+    write!(early, "GET /v1/state HTTP/1.1\r\nhost: {}\r\n", agent.http()).unwrap();
+    // The agent accepts connections in order.
+    agent.get("/v1/state");
+
+    agent.process.signal(Signal::TERM);
+    eventually("a free port", || TcpListener::bind(agent.http()).ok());
+    let _ = write!(early, "authorization: Bearer {}\r\n\r\n", agent.token.as_ref().unwrap());
+    let mut answer = String::new();
+    let _ = early.read_to_string(&mut answer);
+    assert_eq!(answer, "");
+}
+
+#[test]
+fn hosts_from_one_image_have_a_token_each() {
+    let (original, copy, http) = (User::new(), User::new(), own_address());
+    let token = original.agent("one", &["--http", &http]).token.unwrap();
+    fs::create_dir_all(copy.state()).unwrap();
+    fs::copy(original.token_file(&http), copy.token_file(&http)).unwrap();
+
+    let mut agent = copy.agent("one", &["--http", &http]);
+    agent.token = Some(token);
+    agent.call("GET", "/v1/state", b"").is_problem(401, "wrong-token", ".token");
+}
+
+/// The test holds the lock in place of that host's agent.
+#[test]
+fn token_of_another_host_that_shares_the_home_is_withheld() {
+    let (user, http) = (User::new(), own_address());
+    let file = user.token_file(&http);
+    fs::create_dir_all(user.state()).unwrap();
+    write_secret(&file, format!("{}.{}net4026531840", "5a".repeat(32), "b0".repeat(16)));
+    let lock = fs::File::create(file.with_extension("lock")).unwrap();
+    lock.lock().unwrap();
+
+    let stranger = Stranger::at(&http);
+    let _members = user.start(&["members", "--api", &http]);
+    assert!(!stranger.hears(&["/v1/members"]).contains("authorization"));
+}
+
+#[test]
 fn server_at_the_other_address_of_localhost_is_passed_over() {
     let user = User::new();
     let agent = user.agent("one", &["--set", "k=v"]);
     let stranger = Stranger::at(&agent.http().replace("127.0.0.1", "[::1]"));
     assert_eq!(user.run(&["get", "k", "--api", &agent.http().replace("127.0.0.1", "localhost")]).done(), "v\n");
+    let (api, file) = (agent.http().replace("127.0.0.1", "localhost"), user.token_file(&agent.http()));
+    assert_eq!(user.run(&["get", "k", "--api", &api, "--token-file", file.to_str().unwrap()]).done(), "v\n");
     assert!(stranger.0.accept().is_err());
 
     let _members = user.start(&["members", "--api", &stranger.0.local_addr().unwrap().to_string()]);
@@ -201,11 +269,16 @@ fn start_without_a_writable_home_names_the_ways_out() {
     let token = user.0.path().join("token").display().to_string();
     write_secret(&token, EXPLICIT);
     // Not even root can create a directory below a file.
-    let env = [("HOME", token.as_str())];
+    let env = [("HOME", token.as_str()), (STATE_DIRECTORY, ""), ("TIDINGS_DATA_DIR", "none")];
 
     let (listen, http) = (own_address(), own_address());
     let flags = ["agent", "--name", "one", "--listen", &listen, "--http", &http];
     with_input(command(&flags, &env), b"").failed(1, &[&token, "http.token_file", "HOME"]);
+    let warning = |more: &[&str]| with_input(command(&[&flags, more, &["--print-config"]].concat(), &env), b"").err;
+    assert!(warning(&[]).contains("would not start: it cannot keep a token"));
+    for way_out in [&["--http-token-file", &token][..], &["--http-allow-anonymous"]] {
+        assert!(!warning(way_out).contains("token for the API"), "{way_out:?}");
+    }
 
     let mut agent = Agent::start_with("one", &["--http-token-file", &token], &env);
     agent.token = Some(EXPLICIT.into());
@@ -214,21 +287,36 @@ fn start_without_a_writable_home_names_the_ways_out() {
 }
 
 #[test]
-fn unusable_generated_token_is_refused_with_advice_that_works() {
+fn without_a_writable_home_the_token_goes_where_the_state_goes() {
+    for (variable, folder) in [("XDG_STATE_HOME", "tidings"), (STATE_DIRECTORY, ""), ("TIDINGS_DATA_DIR", "")] {
+        let (state, http) = (tempfile::tempdir().unwrap(), own_address());
+        let env = [("HOME", "/dev/null"), (STATE_DIRECTORY, ""), (variable, state.path().to_str().unwrap())];
+        let run = |args: &[&str]| with_input(command(args, &env), b"");
+        let checked = run(&["agent", "--name", "one", "--http", &http, "--print-config"]);
+        assert!(checked.code == Some(0) && !checked.err.contains("token"), "{variable}: {checked:?}");
+        assert_eq!(fs::read_dir(&state).unwrap().count(), 0);
+
+        let _agent = Agent::start_with("one", &["--http", &http, "--set", "k=v"], &env);
+        let file = state.path().join(folder).join(format!("{}.token", http.replace(':', "-")));
+        let get = ["get", "k", "--api", &http, "--token-file", file.to_str().unwrap()];
+        assert_eq!(run(&get).done(), "v\n", "{variable}");
+        if variable != "TIDINGS_DATA_DIR" {
+            assert_eq!(run(&get[..4]).done(), "v\n", "{variable}");
+        }
+    }
+}
+
+#[test]
+fn start_replaces_whatever_is_in_the_tokens_file() {
     let (user, http) = (User::new(), own_address());
     let file = user.token_file(&http);
+    fs::create_dir_all(user.state()).unwrap();
     for (text, mode) in [("", 0o600), ("\0\0\0\0", 0o600), (EXPLICIT, 0o644)] {
-        let mut agent = user.agent("one", &["--http", &http]);
-        agent.process.signal(Signal::TERM);
-        agent.process.wait();
-
         fs::write(&file, text).unwrap();
         fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
-        let flags = ["agent", "--name", "one", "--listen", "127.0.0.1:0", "--http", &http];
-        user.run(&flags).failed(2, &[file.to_str().unwrap(), "delete it"]);
-        fs::remove_file(&file).unwrap();
+        user.agent("one", &["--http", &http]).get("/v1/state");
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     }
-    user.agent("one", &["--http", &http]).get("/v1/state");
 }
 
 #[test]
@@ -281,10 +369,9 @@ fn explicit_token_is_sent_in_place_of_the_generated_one() {
 }
 
 #[test]
-fn generated_token_is_replaced_like_any_other() {
+fn reload_keeps_the_generated_token() {
     let user = User::new();
     let agent = user.agent("one", &[]);
-    write_secret(user.token_file(&agent.http()), EXPLICIT);
-    assert!(user.run(&["reload", "--settings", "--api", &agent.http()]).done().contains("http.token_file"));
-    agent.call("GET", "/v1/state", b"").is_problem(401, "wrong-token", ".token");
+    user.run(&["reload", "--settings", "--api", &agent.http()]).done();
+    agent.get("/v1/state");
 }

@@ -148,7 +148,37 @@ fn huge_settings_and_token_files_are_refused() {
 
 #[test]
 fn endless_settings_file_is_refused() {
-    tidings(&["agent", "--print-config", "--config", "/dev/zero"]).failed(2, &["/dev/zero", "limit of 1 MiB"]);
+    tidings(&["agent", "--print-config", "--config", "/dev/zero"]).failed(2, &["/dev/zero", "limit of 128 KiB"]);
+}
+
+/// The Kubernetes manifest allows 256 MiB.
+#[test]
+#[cfg(target_os = "linux")]
+fn no_settings_file_takes_more_memory_than_the_manifest_allows() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("agent.toml");
+    fs::write(&file, "").unwrap();
+    let agent = Agent::start("one", &["--config", file.to_str().unwrap()]);
+
+    let (long_table, deep_key) = (format!(".{}", "t".repeat(100_000)), ".a".repeat(70));
+    for (table, key, bytes) in
+        [("", ".a.b", 1 << 20), ("", ".a.b", 128 << 10), ("", &deep_key, 128 << 10), (&long_table, "", 128 << 10)]
+    {
+        let mut text = format!("[key_values{table}]\n");
+        for line in (0..).map(|number| format!("{number:x}{key}=1\n")) {
+            if text.len() + line.len() > bytes {
+                break;
+            }
+            text += &line;
+        }
+        fs::write(&file, text).unwrap();
+        agent.run(&["reload", "--settings", "--timeout", "1m"]);
+
+        let status = fs::read_to_string(format!("/proc/{}/status", agent.process.child().id())).unwrap();
+        let peak: usize = status.split("VmHWM:").nth(1).unwrap().split_whitespace().next().unwrap().parse().unwrap();
+        assert!(peak < 256 << 10, "{} MiB for {bytes} bytes of {key:?}", peak >> 10);
+    }
+    agent.get("/v1/state");
 }
 
 #[test]

@@ -3,8 +3,9 @@
 # What a contributor runs before each change. It is a part of the gate, and needs only Rust with rustfmt and clippy.
 step_check() {
     step_format
-    run cargo test --locked
-    lint_workspace
+    run cargo test --locked "${workspace[@]}" -- --skip "$corpus_test"
+    step_lints
+    step_api
 }
 
 # What is resolved is what is checked in.

@@ -52,7 +52,7 @@ step_runtimes() {
     for crate in tidings-driver tidings-tokio tidings-smol tidings-async-std; do
         ! cargo tree --locked --edges normal -p "$crate" | grep -wE "$tls" ||
             fail "$crate needs these without its feature tls"
-        ! cargo tree --locked --edges normal -p "$crate" | grep -wE 'postcard|xxhash-rust' ||
+        ! cargo tree --locked --edges normal -p "$crate" | grep -wE 'cbor4ii|lz4_flex|postcard|xxhash-rust' ||
             fail "$crate needs these without its feature record"
         ! cargo tree --locked --edges normal --no-default-features -p "$crate" | grep -wE 'blake2|chacha20poly1305|curve25519-dalek|snow' ||
             fail "$crate, or the core, needs these without the feature key"

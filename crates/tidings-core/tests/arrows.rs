@@ -156,24 +156,19 @@ fn shared_modules_import_no_dialect_wire_or_node() {
     }
 }
 
-/// Stored recordings would become unreadable if their reader followed the node's types.
+/// Stored recordings would become unreadable if their readers followed the node's types.
 #[test]
-fn the_reader_of_format_12_shares_only_the_summary() {
+fn the_readers_of_earlier_formats_share_only_the_summary() {
     let record = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/record");
-    let mut files = Vec::new();
-    rust_files(&record, &mut files);
-    let mut callers = Vec::new();
+    let mut files = vec![record.join("summary.rs")];
+    rust_files(&record.join("frozen"), &mut files);
     for file in files {
         let code = code(&fs::read_to_string(&file).expect("a source is text"));
-        if file.starts_with(record.join("format_12")) || file == record.join("summary.rs") {
-            let is_allowed = |path: &str| ["summary::", "super::", "config::"].iter().any(|it| path.starts_with(it));
-            let mut paths = code.match_indices("super::").map(|(at, found)| &code[at + found.len()..]);
-            assert!(!code.contains("crate::") && paths.all(is_allowed), "{}", file.display());
-        } else if code.contains("format_12") {
-            callers.push(file);
-        }
+        let depth = file.strip_prefix(&record).expect("a file of record").components().count();
+        let up_to_record = "super::".repeat(depth - usize::from(file.ends_with("mod.rs")));
+        let mut paths = code.match_indices(&up_to_record).map(|(at, found)| &code[at + found.len()..]);
+        assert!(!code.contains("crate::") && paths.all(|path| path.starts_with("summary::")), "{}", file.display());
     }
-    assert_eq!(callers, [record.join("recording.rs")]);
 }
 
 #[test]

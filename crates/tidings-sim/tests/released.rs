@@ -1,13 +1,15 @@
 //! Stored scenarios and recordings are read completely.
 
+use std::path::Path;
 use std::process::{Command, Output};
 use std::{env, fs, process};
 
-use tidings_core::internal::record::{FORMAT, Steps};
+use tidings_core::internal::record::{FORMAT, Transcript};
 use tidings_core::record::{self, End};
 use tidings_core::{Address, Config, Instant, Lifetime, NodeId};
 use tidings_sim::{LinkConfig, Scenario, World, address};
 use toml::{Table, Value};
+use xxhash_rust::xxh3::xxh3_64;
 
 const RECORDING: &[u8] = include_bytes!("released/node.tidings");
 const SCENARIO: &str = include_str!("released/scenario.toml");
@@ -36,11 +38,11 @@ fn released_scenario_file_keeps_its_meaning() {
 
 #[test]
 fn the_steps_of_a_recording_can_be_read() {
-    let mut steps = Steps::new(RECORDING).expect("a released format");
+    let mut steps = Transcript::new(RECORDING).expect("a released format");
     let (mut count, mut events) = (0, 0);
     while let Some(step) = steps.next_step().expect("a whole recording") {
-        assert!(!step.input.to_string().is_empty());
-        events += step.output.expect("its outputs are recorded").events.len();
+        assert!(!step.input.is_empty());
+        events += step.outputs.expect("its outputs are recorded").lines().filter(|it| it.starts_with("event ")).count();
         count += 1;
     }
     assert_eq!((count, events, steps.end()), (390, 18, End::Complete));
@@ -66,6 +68,29 @@ fn recording_of_format_2_shows_its_steps_and_names_the_commit_that_replays_it() 
     let (_, text) = replay(RECORDING, "long", &["--verbose"]);
     for shown in ["\nstep 1 at ", ": timeout\n", "    received: ", "    opens exchange ", "    event 1: "] {
         assert!(text.contains(shown), "{shown:?} is missing in\n{text}");
+    }
+}
+
+/// The lines of `replay --verbose` with the settings, members, key-values, inputs and outputs. It leaves out decoded
+/// packets, which gain fields along with the wire protocol.
+fn contents(text: &str) -> String {
+    let starts = ["settings", "member ", "step ", "    "];
+    let lines = text.lines().take_while(|line| !line.ends_with(" are recorded"));
+    let lines = lines.filter(|line| starts.iter().any(|start| line.starts_with(start)));
+    lines.filter(|line| !line.starts_with("    received: ")).flat_map(|line| [line, "\n"]).collect()
+}
+
+#[test]
+fn every_stored_recording_shows_what_the_released_version_shows() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../suites/released/tests/recordings");
+    let listed = fs::read_to_string(folder.join("shown.txt")).expect("the list of samples");
+    let listed: Vec<_> = listed.lines().filter(|line| !line.starts_with('#')).collect();
+    assert!(listed.len() > 50, "{listed:?}");
+    for line in listed {
+        let (hash, sample) = line.split_once(' ').expect("a hash and a file");
+        let (_, text) = replay(&fs::read(folder.join(sample)).expect("a sample"), "stored", &["--verbose"]);
+        let shown = format!("{:016x}", xxh3_64(contents(&text).as_bytes()));
+        assert_eq!(shown, hash, "{sample}: compare 'tidings-sim replay --verbose' of this build and of b960f7de");
     }
 }
 

@@ -104,14 +104,14 @@ pub async fn recorded_run_replays_identically<R: Runtime>() {
     let stats = first.stats();
     assert_eq!((stats.driver.recorded_bytes, stats.driver.record_errors), (bytes.len() as u64, 0), "{stats:?}");
 
-    let mut flipped = bytes.clone();
-    flipped[bytes.len() / 2] ^= 4;
+    let (mut flipped, among_the_steps) = (bytes.clone(), bytes.len() - 2_000);
+    flipped[among_the_steps] ^= 4;
     let Err(ReplayError::Unreadable(ReadError::Damaged { step, .. })) = replay(&flipped) else {
         panic!("a flipped bit is noticed");
     };
     assert!((1..replayed.steps).contains(&step), "{step} of {}", replayed.steps);
     // One cut may fall on a record boundary, but two adjacent cuts cannot both.
-    let cuts = [bytes.len() / 2, bytes.len() / 2 - 1].map(|len| played(&bytes[..len]));
+    let cuts = [among_the_steps, among_the_steps - 1].map(|len| played(&bytes[..len]));
     assert!(cuts.iter().any(|cut| matches!(cut.end, End::Truncated { .. })), "{cuts:?}");
     assert!(cuts.iter().all(|cut| (1..replayed.steps).contains(&cut.steps)), "{cuts:?}");
 }

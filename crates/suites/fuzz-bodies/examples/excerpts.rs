@@ -15,7 +15,7 @@ use tidings_core::internal::record::{Recorder, Recording};
 use tidings_fuzz_bodies::recordings;
 
 /// Longer inputs slow the fuzzer down.
-const MOST_BYTES: usize = 12_000;
+const MOST_BYTES: usize = 32_000;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let paths: Vec<PathBuf> = env::args_os().skip(1).map(PathBuf::from).collect();
@@ -36,7 +36,7 @@ fn cut(file: &Path, folder: &Path) -> Result<(), Box<dyn Error>> {
     let mut node = recording.start();
     let mut inputs = recordings::inputs(&bytes).peekable();
     for number in 0.. {
-        let state = Recorder::new(node.clone()).begin(usize::MAX).encode();
+        let state = Recorder::new(node.clone()).begin(usize::MAX).encode().as_deref().map(recordings::unpacked);
         let Some(mut excerpt) = state.filter(|_| inputs.peek().is_some()) else { break };
         let (state_len, most) = (excerpt.len(), MOST_BYTES.max(excerpt.len() * 2));
         while let Some(input) =

@@ -30,7 +30,7 @@ mod soup;
 #[path = "../../../tidings-core/tests/world/mod.rs"]
 mod world;
 
-use tidings_core::internal::record::{Recording, Steps};
+use tidings_core::internal::record::{FORMAT, Recording, Transcript};
 use tidings_core::record;
 
 pub use against_prost::against_prost;
@@ -94,41 +94,44 @@ pub(crate) fn seeds_of(target: &str) -> Vec<(&'static str, Vec<u8>)> {
     }
 }
 
-/// Reads and replays `data` as a recording as far as possible: as it is, and with all lengths and checksums repaired, so
-/// that the fuzzer gets past them.
+/// Reads and replays `data` as a recording as far as possible: as it is, and in several formats with all lengths and
+/// checksums repaired, so that the fuzzer gets past them.
 ///
 /// # Panics
 ///
 /// Panics if reading or replaying panics, if the summary or a printed step is far longer than the input, or if a printed
 /// step contains a control character.
 pub fn recording(data: &[u8]) {
-    for data in [data, &recordings::repaired(data), &recordings::as_format_12(data)] {
-        read(data);
-        play(data);
+    for plain in [data, &recordings::as_format(12, data), &recordings::as_format(13, data)] {
+        read(plain, data.len());
     }
+    // LZ4 expands a block by a factor of 255 at most.
+    read(&recordings::as_format(FORMAT, data), 255 * data.len());
+    let packed = recordings::packed(data);
+    read(&packed, data.len());
+    play(&packed, data.len());
 }
 
-fn read(data: &[u8]) {
+fn read(data: &[u8], unpacked_len: usize) {
     if let Ok(summary) = record::summary(data) {
         let len = format!("{summary:?}").len();
-        assert!(len <= 32 * data.len() + 4_096, "a summary of {len} bytes");
+        assert!(len <= 32 * unpacked_len + 4_096, "a summary of {len} bytes");
     }
-    let Ok(mut steps) = Steps::new(data) else { return };
+    let Ok(mut steps) = Transcript::new(data) else { return };
     while let Ok(Some(step)) = steps.next_step() {
-        let text =
-            step.input.to_string() + &step.output.map_or_else(String::new, |it| it.to_string().replace('\n', ""));
+        let text = step.input + &step.outputs.unwrap_or_default().replace('\n', "");
         assert!(!text.contains(char::is_control), "{text:?}");
     }
 }
 
-fn play(data: &[u8]) {
+fn play(data: &[u8], unpacked_len: usize) {
     let Ok(mut recording) = Recording::new(data) else { return };
     let mut node = recording.start();
     while let Ok(Some(step)) = recording.next_step() {
         let fed = step.feed(&mut node);
         for text in [step.input.to_string(), step.difference(&fed).map_or_else(String::new, |it| it.to_string())] {
             // Printing a step must not blow up its size.
-            assert!(text.len() <= 16 * data.len() + 4_096, "{} bytes of text", text.len());
+            assert!(text.len() <= 16 * unpacked_len + 4_096, "{} bytes of text", text.len());
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Replays the corpus of every fuzz target on stable Rust.
 
 use std::fs;
+use std::ops::Range;
 use std::panic;
 use std::path::Path;
 
@@ -75,21 +76,37 @@ fn link_and_endpoint_fuzz_targets_pass_their_seeds() {
     replay("endpoint", &seeds::of("endpoint"), tidings_fuzz_bodies::endpoint);
 }
 
+/// Returns where the integers in `cbor` are, and the lengths of its arrays.
+fn numbers(cbor: &[u8]) -> Vec<Range<usize>> {
+    let (mut numbers, mut at) = (Vec::new(), 0);
+    while let Some(first) = cbor.get(at) {
+        // The first byte has the type, and either a small number or the length of the number that follows.
+        let (major, small) = (first >> 5, usize::from(first & 31));
+        let head = at..at + 1 + if (24..28).contains(&small) { 1 << (small - 24) } else { 0 };
+        at = head.end;
+        match major {
+            0 | 1 | 4 => numbers.push(head),
+            2 | 3 if small < 24 => at += small,
+            2 | 3 => at += cbor[head][1..].iter().fold(0, |len, byte| len << 8 | usize::from(*byte)),
+            _ => {}
+        }
+    }
+    numbers
+}
+
 /// Sets each number of a recorded state to its maximum in turn, which a fuzzer would do only by chance.
 #[test]
 fn replay_survives_huge_numbers_in_recorded_state() {
-    const HIGHEST: [&[u8]; 2] = [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"];
+    const HIGHEST: [(u8, &[u8]); 2] = [(26, &[0xff; 4]), (27, &[0xff; 8])];
     for name in ["messages", "from_later_on"] {
         let seed = seed("recording", name);
         let state = recordings::state(&seed);
-        // A number ends with the first byte whose highest bit is clear.
-        let numbers: Vec<&[u8]> = state.split_inclusive(|byte| *byte < 0x80).collect();
         let mut played = 0;
-        for (at, highest) in (0..numbers.len()).flat_map(|at| HIGHEST.map(|highest| (at, highest))) {
-            let state = [&numbers[..at], &[highest], &numbers[at + 1..]].concat().concat();
-            let input = recordings::with_state(&seed, &state);
+        for (at, (len, highest)) in numbers(state).iter().flat_map(|at| HIGHEST.map(|highest| (at, highest))) {
+            let state = [&state[..at.start], &[state[at.start] & 0xe0 | len], highest, &state[at.end..]].concat();
+            let input = recordings::packed(&recordings::with_state(&seed, &state));
             let is_played = panic::catch_unwind(|| record::play(&input).is_ok());
-            played += usize::from(is_played.unwrap_or_else(|_| panic!("{name}: number {at} is {highest:?}")));
+            played += usize::from(is_played.unwrap_or_else(|_| panic!("{name}: the number at {at:?} is {highest:?}")));
         }
         assert!(played > 100, "{name}: only {played} states were accepted, so the search proves little");
     }
@@ -98,12 +115,12 @@ fn replay_survives_huge_numbers_in_recorded_state() {
 #[test]
 fn recording_seeds_replay_and_their_checksums_are_repaired() {
     for name in ["from_its_start", "from_later_on"] {
-        let input = seed("recording", name);
-        assert_eq!(recordings::repaired(&input), input, "{name}: a valid recording needs no repair");
-        let mut wrong = input.clone();
-        wrong[20] ^= 1;
-        assert_eq!(recordings::repaired(&wrong), input, "{name}: the checksum is repaired");
-        let replayed = record::replay(&input).expect("the seed can be played");
+        let mut input = seed("recording", name);
+        let packed = recordings::packed(&input);
+        assert_eq!(recordings::unpacked(&packed), input, "{name}");
+        input[20] ^= 1;
+        assert_eq!(recordings::packed(&input), packed, "{name}: the checksum is repaired");
+        let replayed = record::replay(&packed).expect("the seed can be played");
         assert!(replayed.steps > 50, "{name}: {}", replayed.steps);
     }
 }

@@ -1,13 +1,14 @@
-//! Checks that stored recordings stay readable. `recordings/FORMAT` has samples of each format.
+//! Checks that stored recordings stay readable. `recordings/FORMAT` has samples of each released format.
 //!
 //! `recordings/12/starts` has recordings without steps, whose states use the rarest fields. Beside each sample of format
-//! 12, a JSON file has the summary that the node's own types gave while they still had that format.
+//! 12, a JSON file has the summary that the node's own types gave while they still had that format. The steps of
+//! `every_kind` are invented, to have every input and output of their format. tidings-sim's tests check `shown.txt`.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use tidings_core::internal::record::{FORMAT, Steps};
+use tidings_core::internal::record::Transcript;
 use tidings_core::record::{self, End, ReadError, Summary};
 
 /// The recordings in a folder below `recordings`. There is at least one.
@@ -22,13 +23,11 @@ fn samples(folder: impl ToString) -> Vec<(PathBuf, Vec<u8>)> {
 
 #[test]
 fn stored_recordings_decode_and_name_their_replay_commit() {
-    for format in 2..=FORMAT {
+    for format in 2..=13 {
         for (path, bytes) in samples(format) {
             let path = path.display();
-            let mut steps = Steps::new(&bytes).unwrap_or_else(|error| {
-                panic!("{path}: {error}\nIs format {format} in FIRST_WRITTEN_BY in record/file.rs?")
-            });
-            assert!(format == FORMAT || steps.first_written_by().is_some(), "{path}");
+            let mut steps = Transcript::new(&bytes).unwrap_or_else(|error| panic!("{path}: {error}"));
+            assert!(steps.replayed_by().is_some(), "{path}");
             let mut count = 0;
             while steps.next_step().unwrap_or_else(|error| panic!("{path}: {error}")).is_some() {
                 count += 1;
@@ -48,19 +47,5 @@ fn summaries_of_format_12_outlive_the_nodes_fields() {
     for (path, bytes) in [samples(12), samples("12/starts")].concat() {
         let expected: Summary = serde_json::from_slice(&fs::read(path.with_extension("json")).unwrap()).unwrap();
         assert_eq!(record::summary(&bytes), Ok(expected), "{}", path.display());
-    }
-}
-
-/// If the node state changes shape, the format number must rise, or stored recordings would be misread.
-#[test]
-fn changed_state_layout_requires_a_new_recording_format() {
-    for (path, bytes) in samples(FORMAT) {
-        if let Err(error) = record::play(&bytes) {
-            panic!(
-                "{}: {error}\nThe state of a node has changed its shape since format {FORMAT} was stored; raise FORMAT \
-                 in record/file.rs",
-                path.display()
-            );
-        }
     }
 }

@@ -1,5 +1,5 @@
-//! Serializes a `LiteMap` as a sequence of pairs, which in a recording has the same bytes as a `BTreeMap`. The map's
-//! own deserializer would preallocate for the length that the input claims.
+//! Serializes a `LiteMap` as a sequence of pairs. The map's own deserializer would preallocate for the length that the
+//! input claims.
 
 use alloc::vec::Vec;
 
@@ -33,23 +33,19 @@ where
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::BTreeMap;
+    use cbor4ii::serde::{from_slice, to_vec};
 
     use super::*;
 
-    #[derive(Serialize, Deserialize)]
+    #[derive(Deserialize)]
     struct Table(#[serde(with = "super")] LiteMap<u8, u8>);
 
     #[test]
-    fn sorted_vector_has_the_bytes_of_a_tree() {
-        let bytes = postcard::to_vec(&BTreeMap::from([(1_u8, 7_u8), (2, 5)])).unwrap();
-        let table: Table = postcard::from_bytes(&bytes).unwrap();
-        assert_eq!(postcard::to_vec(&table).unwrap(), bytes);
-    }
-
-    #[test]
     fn false_length_and_unsorted_keys_are_errors() {
-        assert!(postcard::from_bytes::<Table>(&postcard::to_vec(&usize::MAX).unwrap()).is_err());
-        assert!(postcard::from_bytes::<Table>(&[2, 9, 0, 8, 0]).is_err());
+        let read = |pairs: [(u8, u8); 2]| from_slice::<Table>(&to_vec(Vec::new(), &pairs).unwrap());
+        assert_eq!(read([(8, 1), (9, 2)]).unwrap().0.get(&9), Some(&2));
+        assert!(read([(9, 2), (8, 1)]).is_err());
+        // An array that claims the highest length.
+        assert!(from_slice::<Table>(b"\x9b\xff\xff\xff\xff\xff\xff\xff\xff").is_err());
     }
 }

@@ -60,7 +60,7 @@ impl Source {
 mod tests {
     use super::*;
 
-    /// The order of sources breaks ties in eviction, and recordings contain them.
+    /// The order of sources breaks ties in eviction.
     #[test]
     fn source_is_the_same_on_every_machine() {
         assert_eq!(Source::of_host(7, "10.0.0.1"), Source(0xd6b6_5713_5271_d3aa));

@@ -106,7 +106,6 @@ pub(crate) struct ColdFields {
     /// Whether the peer was forgotten and has come back.
     pub(super) has_returned: bool,
     /// Whether the peer had ended when this node learned of it.
-    #[cfg_attr(feature = "record", serde(rename = "is_inherited"))]
     pub(super) is_fetched: bool,
     /// The version up to which the peer's key-values may be sent to unmarked peers.
     released_version: Option<u64>,

@@ -1,8 +1,11 @@
 //! Why a recording cannot be read.
 
+use alloc::string::String;
 use core::fmt;
 
-use super::file::{FIRST_WRITTEN_BY, FORMAT};
+use super::escaped::Escaped;
+use super::file::FORMAT;
+use super::frozen;
 
 /// Why a recording cannot be read, or not completely.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,9 +21,18 @@ pub enum ReadError {
     },
     /// The recording ends before its checkpoint does, so there is no state to start from.
     NoCheckpoint,
-    /// The checkpoint does not match this version's node, although the format's number is the same, so another version
-    /// has to replay the recording.
-    IncompatibleCheckpoint,
+    /// The checkpoint differs too much from this version's node, so the version that made the recording has to replay it.
+    IncompatibleCheckpoint {
+        /// What does not fit, such as a missing field.
+        why: String,
+    },
+    /// A step has an input that this version's node does not take. All earlier steps could be read.
+    IncompatibleInput {
+        /// The step.
+        step: u64,
+        /// What does not fit, such as an unknown variant.
+        why: String,
+    },
     /// The checkpoint describes a state that no node can have.
     InvalidCheckpoint {
         /// The condition that is violated.
@@ -56,8 +68,12 @@ impl fmt::Display for ReadError {
                 "the recording ends before its checkpoint does, so it cannot be replayed; there may be an older \
                  recording next to it",
             ),
-            ReadError::IncompatibleCheckpoint => {
-                f.write_str("the recording starts with a state that this version cannot take over; ")?;
+            ReadError::IncompatibleCheckpoint { why } => {
+                write!(f, "the recording starts with a state that this version cannot take over ({}); ", Escaped(why))?;
+                ReplayedBy(FORMAT).fmt(f)
+            }
+            ReadError::IncompatibleInput { step, why } => {
+                write!(f, "step {step} has an input that this version does not take ({}); ", Escaped(why))?;
                 ReplayedBy(FORMAT).fmt(f)
             }
             ReadError::InvalidCheckpoint { what } => {
@@ -91,7 +107,7 @@ struct ReplayedBy(u32);
 
 impl fmt::Display for ReplayedBy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match first_written_by(self.0) {
+        match frozen::replayed_by(self.0) {
             Some(commit) => {
                 write!(
                     f,
@@ -101,9 +117,4 @@ impl fmt::Display for ReplayedBy {
             None => f.write_str("replay it with the version of tidings-core that made it"),
         }
     }
-}
-
-/// Returns the commit that first wrote this format, if the format was released.
-pub(super) fn first_written_by(format: u32) -> Option<&'static str> {
-    FIRST_WRITTEN_BY.iter().find(|(number, _)| *number == format).map(|(_, commit)| *commit)
 }

@@ -5,50 +5,27 @@
 //! inverted, a checksum as a little-endian `u64`, and the payload. The checksum is the XXH3-64 of the payload, seeded
 //! with the record's number, from 0.
 //!
-//! | payload | encoding | read by |
-//! |---|---|---|
-//! | the summary, from format 13 on | JSON | every later version |
-//! | the checkpoint: all fields of the node, so that none can be forgotten | postcard | versions with the same format |
-//! | any number of inputs, each with its time, and each followed by its outputs | postcard | every later version |
+//! | record | payload |
+//! |---|---|
+//! | the summary | compressed JSON |
+//! | the checkpoint: all fields of the node, so that none can be forgotten | compressed CBOR |
+//! | any number of inputs | the byte 0, and the time and the input as CBOR |
+//! | after each input, its outputs | the byte 1, and compressed CBOR; all outputs are one [`Series`] |
 //!
 //! Inputs are recorded before the node handles them, so if the node panics, the cause is the last record in the file.
 
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::encoding::{Series, Unwritable, encode};
 use super::error::ReadError;
-use super::input::Input;
-use super::output::{Output, SentDatagram};
-use super::summarise::summarise;
+use super::summary::Summary;
 use crate::basics::time::Instant;
-use crate::node::Node;
 
-/// The version of the format. It increases whenever the state of a node changes its shape, but at most once per release.
-///
-/// Inputs and outputs of all formats in `FIRST_WRITTEN_BY` must stay readable. So add new enum variants at the end, and
-/// if a type gains a field, read older formats with a type that lacks it.
-pub const FORMAT: u32 = 13;
-
-/// The first format whose recordings begin with a summary.
-pub(super) const FIRST_WITH_SUMMARY: u32 = 13;
-
-/// The commit that first wrote each released format. That commit can replay such recordings.
-pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 12] = [
-    (2, "3cc0002"),
-    (3, "63bdc72"),
-    (4, "853b2dc"),
-    (5, "4f8477e"),
-    (6, "bcde5e7"),
-    (7, "f7c3bb0"),
-    (8, "8c1e255"),
-    (9, "e4683b3"),
-    (10, "65c559d"),
-    (11, "276d219"),
-    (12, "ed416ffe"),
-    (13, "b960f7de"),
-];
+/// The version of the format. It covers the framing and the encoding. Fields and variants come and go without changing it.
+pub const FORMAT: u32 = 14;
 
 pub(super) const MAGIC: [u8; 8] = *b"TIDINGS\n";
 /// The length of the magic and the format number.
@@ -56,96 +33,55 @@ pub(super) const PREAMBLE_LEN: usize = 12;
 /// The length of a record's header: length, inverted length and checksum.
 const HEADER_LEN: usize = 16;
 
-/// Any record after the checkpoint.
-#[derive(Serialize, Deserialize)]
-pub(super) enum Record<'a> {
-    Input {
-        at: Instant,
-        #[serde(borrow)]
-        input: Input<'a>,
-    },
-    Output(Output),
-    /// The outputs of a step that also sent datagrams.
-    OutputAndDatagrams(Output, Vec<SentDatagram>),
+/// The first byte of an input's payload, in all formats.
+pub(super) const INPUT: u8 = 0;
+/// The first byte of the outputs' payload.
+pub(super) const OUTPUTS: u8 = 1;
+
+/// Encodes the start of a recording.
+pub(super) fn encode_start(summary: &Summary, node: &impl Serialize) -> Result<Vec<u8>, Unwritable> {
+    let mut bytes = [&MAGIC[..], &FORMAT.to_le_bytes()].concat();
+    let mut writer = Writer { records: 0, outputs: Series::default() };
+    for part in [serde_json::to_vec(summary).map_err(|_| Unwritable)?, encode(node)?] {
+        writer.append(&mut bytes, &[&Series::default().compress(&part)?])?;
+    }
+    Ok(bytes)
 }
 
-/// The borrowed form of [`Record`], for writing.
-#[derive(Serialize)]
-#[serde(rename = "Record")]
-enum RecordRef<'a> {
-    Input { at: Instant, input: &'a Input<'a> },
-    Output(&'a Output),
-    OutputAndDatagrams(&'a Output, &'a [SentDatagram]),
-}
-
-/// Encodes the start of a recording. Returns `None` if the summary or the checkpoint is too long for one record.
-pub(super) fn encode_checkpoint(node: &Node) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    bytes.extend_from_slice(&MAGIC);
-    bytes.extend_from_slice(&FORMAT.to_le_bytes());
-    let summary = serde_json::to_vec(&summarise(node)?).ok()?;
-    let mut writer = Writer { records: 0 };
-    writer
-        .frame(&mut bytes, |bytes| {
-            bytes.extend_from_slice(&summary);
-            Ok(())
-        })
-        .ok()?;
-    writer.append(&mut bytes, node).ok()?;
-    Some(bytes)
-}
-
-/// A payload cannot be encoded, or is too long for one record.
-#[derive(Debug)]
-pub(super) struct Unwritable;
-
-/// Appends records, and numbers them.
-#[derive(Clone, Copy, Debug)]
+/// Appends records, and numbers them. After an error, the buffer is unchanged, and the recording cannot go on.
+#[derive(Clone, Debug)]
 pub(super) struct Writer {
-    pub(super) records: u64,
+    records: u64,
+    outputs: Series,
 }
 
 impl Writer {
     pub(super) fn after_checkpoint() -> Writer {
-        Writer { records: 2 }
+        Writer { records: 2, outputs: Series::default() }
     }
 
-    pub(super) fn input(&mut self, buffer: &mut Vec<u8>, at: Instant, input: &Input<'_>) -> Result<(), Unwritable> {
-        self.append(buffer, &RecordRef::Input { at, input })
-    }
-
-    pub(super) fn output(&mut self, buffer: &mut Vec<u8>, output: &Output) -> Result<(), Unwritable> {
-        self.append(
-            buffer,
-            &match &*output.datagrams {
-                [] => RecordRef::Output(output),
-                datagrams => RecordRef::OutputAndDatagrams(output, datagrams),
-            },
-        )
-    }
-
-    /// Appends `payload` with its header. After an error, `buffer` is unchanged.
-    pub(super) fn append(&mut self, buffer: &mut Vec<u8>, payload: &impl Serialize) -> Result<(), Unwritable> {
-        self.frame(buffer, |buffer| postcard::to_extend(payload, buffer).map_err(|_| Unwritable))
-    }
-
-    /// Appends a header, and the payload that `encode` appends.
-    fn frame(
+    pub(super) fn input(
         &mut self,
         buffer: &mut Vec<u8>,
-        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), Unwritable>,
+        at: Instant,
+        input: &impl Serialize,
     ) -> Result<(), Unwritable> {
+        self.append(buffer, &[&[INPUT], &encode(&(at, input))?])
+    }
+
+    pub(super) fn output(&mut self, buffer: &mut Vec<u8>, output: &impl Serialize) -> Result<(), Unwritable> {
+        let block = self.outputs.compress(&encode(output)?)?;
+        self.append(buffer, &[&[OUTPUTS], &block])
+    }
+
+    /// Appends a header, and the payload that consists of `parts`.
+    fn append(&mut self, buffer: &mut Vec<u8>, parts: &[&[u8]]) -> Result<(), Unwritable> {
+        let len = u32::try_from(parts.iter().map(|part| part.len()).sum::<usize>()).map_err(|_| Unwritable)?;
         let start = buffer.len();
-        buffer.extend_from_slice(&[0; HEADER_LEN]);
-        let encoded = encode(buffer);
-        let payload = &buffer[start + HEADER_LEN..];
-        let (Ok(()), Ok(len)) = (encoded, u32::try_from(payload.len())) else {
-            buffer.truncate(start);
-            return Err(Unwritable);
-        };
-        let sum = xxh3_64_with_seed(payload, self.records);
-        buffer[start..start + 4].copy_from_slice(&len.to_le_bytes());
-        buffer[start + 4..start + 8].copy_from_slice(&(!len).to_le_bytes());
+        for part in [&len.to_le_bytes()[..], &(!len).to_le_bytes(), &[0; 8]].iter().chain(parts) {
+            buffer.extend_from_slice(part);
+        }
+        let sum = xxh3_64_with_seed(&buffer[start + HEADER_LEN..], self.records);
         buffer[start + 8..start + HEADER_LEN].copy_from_slice(&sum.to_le_bytes());
         self.records += 1;
         Ok(())
@@ -153,6 +89,7 @@ impl Writer {
 }
 
 /// Reads the payloads of consecutive records.
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Frames<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) at: usize,

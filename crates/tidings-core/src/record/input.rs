@@ -20,8 +20,6 @@ use crate::pacer::Handshake;
 use crate::state::{Batch, Lifetime};
 
 /// A call of one of [`Node`]'s methods, with its arguments except for the time.
-///
-/// Stored recordings number the variants by position, so add new ones at the end, and remove none.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Input<'a> {
@@ -152,16 +150,6 @@ pub enum Input<'a> {
         #[serde(serialize_with = "as_bytes")]
         datagram: &'a [u8],
     },
-    /// Sets `detect_refusals`. Only up to format 12.
-    DetectRefusals {
-        /// Whether the detection is enabled.
-        is_on: bool,
-    },
-    /// Sets `detect_lateness`. Only up to format 12.
-    DetectLateness {
-        /// Whether late timers show that the node is short of processor time.
-        is_on: bool,
-    },
     /// [`NodeIo::set_handshake`].
     SetHandshake {
         /// What connections need before their first packet.
@@ -172,25 +160,10 @@ pub enum Input<'a> {
         /// The exchange.
         exchange: ExchangeId,
     },
-    /// Sets `replication_interval`. Only up to format 12.
-    SetReplicationInterval {
-        /// The time between offers.
-        interval: Duration,
-    },
-    /// Sets `transfer_rate`. Only up to format 12.
-    SetTransferRate {
-        /// The bytes per second.
-        rate: u64,
-    },
     /// [`Node::set_event_room`].
     SetEventRoom {
         /// How much more the readers of events can take.
         room: Option<EventRoom>,
-    },
-    /// Sets `reuse_connections`. Only up to format 12.
-    ReuseConnections {
-        /// Whether a connection may carry many exchanges.
-        is_on: bool,
     },
     /// [`Node::set_first`].
     SetFirst {
@@ -203,11 +176,6 @@ pub enum Input<'a> {
         version: u64,
         /// The number of copies.
         count: usize,
-    },
-    /// Sets `fetch_ended_within`. Only up to format 12.
-    FetchEndedWithin {
-        /// The time before the node's start.
-        window: Duration,
     },
     /// [`Node::publish_authorities`].
     PublishAuthorities {
@@ -247,7 +215,13 @@ fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Err
 /// The return value of a call, and the reply packet if there is one.
 pub(super) type Answered = (Answer, Option<bytes::Bytes>);
 
-impl Input<'_> {
+impl<'a> Input<'a> {
+    /// The packet, if this input is one that came on a connection.
+    #[must_use]
+    pub fn packet(&self) -> Option<&'a [u8]> {
+        if let Input::Packet { packet, .. } = self { Some(packet) } else { None }
+    }
+
     /// Applies this input to `node`.
     pub(super) fn apply(&self, node: &mut Node, now: Instant) -> Answered {
         let answer = match self {
@@ -289,13 +263,6 @@ impl Input<'_> {
             Input::PublishAuthorities { ids } => Answer::from(&node.publish_authorities(now, ids)),
             Input::PublishAgentReport { report } => Answer::from(&node.publish_agent_report(now, report)),
             Input::SetEventRoom { room } => Answer::from(&node.set_event_room(now, *room)),
-            // The steps of earlier formats are shown, but never applied.
-            Input::DetectRefusals { .. }
-            | Input::DetectLateness { .. }
-            | Input::ReuseConnections { .. }
-            | Input::SetReplicationInterval { .. }
-            | Input::SetTransferRate { .. }
-            | Input::FetchEndedWithin { .. } => Answer::Nothing,
         };
         (answer, None)
     }
@@ -342,17 +309,11 @@ impl Input<'_> {
             Input::RefuseDirectMessages { is_on } => write!(f, "refuse direct messages: {is_on}"),
             Input::SetMaxDatagramBytes { bytes } => write!(f, "use datagrams of up to {bytes} bytes"),
             Input::Datagram { from, datagram } => write!(f, "a datagram of {} bytes comes from {from}", datagram.len()),
-            Input::DetectRefusals { is_on } => write!(f, "detect refusals: {is_on}"),
-            Input::ReuseConnections { is_on } => write!(f, "reuse connections: {is_on}"),
             Input::SetFirst { is_first } => write!(f, "the node is the first: {is_first}"),
             Input::SeedVerdict { seed, address, accepts } => {
                 write!(f, "the seed {seed} at {address} accepts the key: {accepts}")
             }
-            Input::DetectLateness { is_on } => write!(f, "detect lateness: {is_on}"),
-            Input::SetReplicationInterval { interval } => write!(f, "set the replication interval to {interval:?}"),
-            Input::SetTransferRate { rate } => write!(f, "set the transfer rate to {rate} bytes a second"),
             Input::AskForCopies { version, count } => write!(f, "ask for {count} copies of version {version}"),
-            Input::FetchEndedWithin { window } => write!(f, "fetch the members that ended within {window:?}"),
             Input::PublishAuthorities { ids } => write!(f, "publish the CAs {ids:?}"),
             Input::PublishAgentReport { report } => write!(f, "publish the agent's report {report:?}"),
             Input::SetEventRoom { room } => write!(f, "the capacity for events is {room:?}"),

@@ -21,24 +21,28 @@ use crate::status::event::Event;
 use crate::transport::datagrams::{Datagram, Recipient};
 
 /// Everything that followed from one input. The `Display` form has one line for each output.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Output {
     /// The return value of the call.
     pub answer: Answer,
     /// The exchanges to open, from [`poll_transmit`](crate::internal::NodeIo::poll_transmit).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub transmits: Vec<Sent>,
     /// The exchanges to abort, from [`poll_abort`](crate::internal::NodeIo::poll_abort).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub aborts: Vec<Abort>,
     /// The events, from [`poll_event`](crate::internal::NodeIo::poll_event).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<Event>,
     /// The responses, from [`poll_response`](crate::internal::NodeIo::poll_response).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub responses: Vec<Response>,
     /// The next timeout, from [`poll_timeout`](crate::internal::NodeIo::poll_timeout).
     pub timeout: Option<Instant>,
     /// The datagrams to send, from [`poll_datagram`](crate::internal::NodeIo::poll_datagram).
-    // Stored outputs may lack this field, so it is written separately, after the other fields.
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub datagrams: Vec<SentDatagram>,
 }
 
@@ -53,10 +57,11 @@ pub struct SentDatagram {
 }
 
 /// The return value of one of the node's methods.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Answer {
     /// The method returns nothing.
+    #[default]
     Nothing,
     /// From [`accept`](crate::internal::NodeIo::accept).
     Accepted(Option<ExchangeId>),

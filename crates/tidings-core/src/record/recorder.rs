@@ -10,9 +10,11 @@ use core::net::{IpAddr, SocketAddr};
 use core::ops::Deref;
 use core::time::Duration;
 
-use super::file::{self, Unwritable, Writer};
+use super::encoding::Unwritable;
+use super::file::{self, Writer};
 use super::input::Input;
 use super::output::{Answer, Mark};
+use super::summarise::summarise;
 use crate::basics::error::ConfigError;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::identity::PeerIdentity;
@@ -406,6 +408,6 @@ impl Checkpoint {
     /// The first bytes of the recording, or `None` if the state exceeds 4 GiB and cannot be recorded.
     #[must_use]
     pub fn encode(&self) -> Option<Vec<u8>> {
-        file::encode_checkpoint(&self.0)
+        file::encode_start(&summarise(&self.0)?, &self.0).ok()
     }
 }

@@ -9,7 +9,8 @@ use bytes::Bytes;
 
 use super::error::ReadError;
 use super::output::{Mark, Output};
-use super::recording::{End, Recording, Step};
+use super::reader::End;
+use super::recording::{Recorded, Recording, Step};
 use crate::basics::time::Instant;
 use crate::node::{Node, NodeIo};
 
@@ -41,7 +42,10 @@ impl Step<'_> {
     /// outputs were not recorded never differs.
     #[must_use]
     pub fn difference(&self, fed: &ReplayedStep) -> Option<Difference> {
-        let recorded = self.output.as_ref().filter(|recorded| **recorded != fed.output)?;
+        let recorded = self.output.as_ref()?;
+        if matches!(recorded, Recorded::Known(output) if *output == fed.output) {
+            return None;
+        }
         Some(Difference {
             step: self.number,
             at: self.at,

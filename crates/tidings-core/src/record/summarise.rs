@@ -12,6 +12,7 @@ pub(super) fn summarise(node: &Node) -> Option<Summary> {
     // The time affects only the ages in a snapshot, and a summary has none.
     let members = node.snapshot(Instant::ZERO).members;
     Some(Summary {
+        version: Some(env!("CARGO_PKG_VERSION").into()),
         name: node.id().name().into(),
         cluster_id: node.config().cluster_id.clone(),
         settings: settings_of(node.config())?,

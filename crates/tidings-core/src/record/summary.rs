@@ -16,6 +16,9 @@ use serde_json::Value;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Summary {
+    /// The version of tidings that made the recording. `None` up to format 13.
+    #[serde(default)]
+    pub version: Option<String>,
     /// The name of the recorded node.
     pub name: String,
     /// The id of its cluster.

@@ -1,4 +1,6 @@
-//! Recordings of a node in a small cluster: played again, cut, damaged, and of other versions.
+//! Recordings of a node in a small cluster: played again, cut and damaged.
+
+mod versions;
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -139,6 +141,16 @@ fn step_of(record: usize) -> u64 {
     record as u64 / 2
 }
 
+fn known<'a>(step: &'a Step<'_>) -> &'a Output {
+    let Some(Recorded::Known(output)) = &step.output else { panic!("{step:?}") };
+    output
+}
+
+fn known_mut<'a>(step: &'a mut Step<'_>) -> &'a mut Output {
+    let Some(Recorded::Known(output)) = &mut step.output else { panic!("the step has no outputs") };
+    output
+}
+
 fn view(node: &Node, now: Instant) -> String {
     format!("{:?} {:?}", node.snapshot(now), node.poll_timeout())
 }
@@ -240,12 +252,12 @@ fn recorded_inputs_and_outputs_round_trip() {
                 Input::Connected { .. } => 10,
                 Input::SetAdvertiseAddr { address } => {
                     assert_eq!(**address, Address::new("", 1));
-                    assert!(matches!(step.output.as_ref().unwrap().answer, Answer::Changed(Err(_))));
+                    assert!(matches!(known(&step).answer, Answer::Changed(Err(_))));
                     12
                 }
                 Input::Forget { node } => {
                     assert_eq!(**node, id("b", 1));
-                    assert!(matches!(step.output.as_ref().unwrap().answer, Answer::Forgotten(Err(_))));
+                    assert!(matches!(known(&step).answer, Answer::Forgotten(Err(_))));
                     11
                 }
                 Input::Send { to, body } => {
@@ -277,20 +289,14 @@ fn recorded_inputs_and_outputs_round_trip() {
                     assert_eq!((*from, *datagram), ((LOCALHOST, 7_000).into(), &b"no datagram of ours"[..]));
                     22
                 }
-                Input::DetectRefusals { .. }
-                | Input::DetectLateness { .. }
-                | Input::ReuseConnections { .. }
-                | Input::SetReplicationInterval { .. }
-                | Input::SetTransferRate { .. }
-                | Input::FetchEndedWithin { .. } => panic!("only earlier formats have {}", step.input),
                 Input::Write { batch } => {
                     assert_eq!(batch.len(), 2);
-                    assert!(matches!(step.output.as_ref().unwrap().answer, Answer::Version(Ok(Some(_)))));
+                    assert!(matches!(known(&step).answer, Answer::Version(Ok(Some(_)))));
                     13
                 }
                 Input::Dial { address } => {
                     assert_eq!(**address, Address::new("contacted", 1));
-                    assert!(matches!(step.output.as_ref().unwrap().answer, Answer::Dialled(Ok(_))));
+                    assert!(matches!(known(&step).answer, Answer::Dialled(Ok(_))));
                     14
                 }
             }] = true;
@@ -313,7 +319,7 @@ fn replay_reproduces_an_exchange_timeout() {
     let mut recording = Recording::new(&bytes).unwrap();
     let mut aborts = Vec::new();
     while let Some(step) = recording.next_step().unwrap() {
-        let output = step.output.unwrap();
+        let output = known(&step).clone();
         let text = output.to_string();
         assert_eq!(text.contains("cuts exchange 1: packet timeout after 3s\n"), !output.aborts.is_empty(), "{text}");
         aborts.extend(output.aborts.into_iter().map(|abort| (step.at, abort.exchange, abort.deadline)));
@@ -403,7 +409,7 @@ fn rewrite(recording: &[u8], mut change: impl FnMut(&mut Step<'_>)) -> Vec<u8> {
     while let Some(mut step) = read.next_step().unwrap() {
         change(&mut step);
         writer.input(&mut bytes, step.at, &step.input).unwrap();
-        if let Some(output) = &step.output {
+        if let Some(Recorded::Known(output)) = &step.output {
             writer.output(&mut bytes, output).unwrap();
         }
     }
@@ -416,9 +422,9 @@ fn replay_shows_first_differing_output_beside_the_recorded_one() {
     assert_eq!(rewrite(&recording, |_| ()), recording);
     let mut changed = None;
     let wrong = rewrite(&recording, |step| {
-        let event = step.output.as_mut().and_then(|output| output.events.first_mut());
-        if let Some(event) = event {
-            changed = changed.or(Some(step.number));
+        let number = step.number;
+        if let Some(event) = known_mut(step).events.first_mut() {
+            changed = changed.or(Some(number));
             event.kind = EventKind::LeaveFinished { notified: 77, missing: 0 };
         }
     });
@@ -449,7 +455,7 @@ fn replay_shows_first_differing_output_beside_the_recorded_one() {
         },
     ];
     for change in changes {
-        let wrong = rewrite(&recording, |step| step.output.iter_mut().for_each(change));
+        let wrong = rewrite(&recording, |step| change(known_mut(step)));
         assert!(matches!(replay(&wrong), Err(ReplayError::Differs(_))));
     }
 }
@@ -488,16 +494,6 @@ fn foreign_file_or_format_version_is_reported() {
     let error = Recording::new(&later).unwrap_err();
     assert_eq!(error, ReadError::UnsupportedFormat { format: FORMAT + 1 });
     assert!(error.to_string().contains("tidings-core"), "{error}");
-
-    // The checkpoint of another node type: one field more, or fewer.
-    let summary_end = records(&later)[1];
-    let mut other = later[..summary_end].to_vec();
-    other[8] = u8::try_from(FORMAT).unwrap();
-    Writer { records: 1 }.append(&mut other, &(Node::clone(&Net::new(&["a"]).nodes[0]), 1_u8)).unwrap();
-    assert_eq!(Recording::new(&other).unwrap_err(), ReadError::IncompatibleCheckpoint);
-    other.truncate(summary_end);
-    Writer { records: 1 }.append(&mut other, &1_u8).unwrap();
-    assert_eq!(Recording::new(&other).unwrap_err(), ReadError::IncompatibleCheckpoint);
 }
 
 #[test]
@@ -511,7 +507,8 @@ fn summary_has_the_settings_members_and_key_values() {
     net.run(3);
     net.input(0, Recorder::leave);
 
-    let Summary { name, cluster_id, settings, members } = summary(&net.begin()).unwrap();
+    let Summary { version, name, cluster_id, settings, members } = summary(&net.begin()).unwrap();
+    assert_eq!(version.as_deref(), Some(env!("CARGO_PKG_VERSION")));
     assert_eq!((&*name, &*cluster_id), ("a", "default-cluster"));
     assert_eq!(settings["marked_for_deletion_grace_period"], "5.0");
     assert_eq!(settings["seeds"], r#"["a:7000"]"#);
@@ -531,7 +528,7 @@ fn impossible_recorded_state_is_refused() {
     let checkpoint = |break_it: fn(&mut Node)| {
         let mut node = node.clone();
         break_it(&mut node);
-        Recording::new(&file::encode_checkpoint(&node).unwrap()).map(drop)
+        Recording::new(&Recorder::new(node).begin(NO_LIMIT).encode().unwrap()).map(drop)
     };
     assert_eq!(checkpoint(|_| ()), Ok(()));
     let breaks: [fn(&mut Node); 3] = [
@@ -564,6 +561,19 @@ fn full_record_buffer_leaves_a_reported_gap_until_restarted() {
     net.run(3);
     net.take(&mut second);
     assert_eq!(view(&replay(&second).unwrap().node, net.now), view(&net.nodes[0], net.now));
+}
+
+/// Events have the most names for their content. Without compression, each of these steps takes over 300 bytes.
+#[test]
+fn names_of_fields_take_little_room() {
+    let mut net = Net::new(&["a"]);
+    let _ = net.begin();
+    for number in 0..1_000 {
+        let now = net.now + Duration::from_micros(number * 1_237);
+        net.nodes[0].set(now, "load", &number.to_string(), Lifetime::Forever).unwrap();
+    }
+    let bytes_per_step = net.nodes[0].buffered().unwrap() / 1_000;
+    assert!(bytes_per_step < 200, "{bytes_per_step}");
 }
 
 #[test]

@@ -1,8 +1,5 @@
 //! Why a node is considered dead.
 
-#[cfg(feature = "serde")]
-mod stored;
-
 use core::fmt;
 use core::time::Duration;
 
@@ -10,9 +7,11 @@ use crate::basics::id::NodeId;
 
 /// Why a member is suspected or dead, as of the moment when this was determined.
 #[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Evidence {
     /// How long the member had been silent.
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub silent_for: Duration,
     /// This node if it determined this, or else the member from which it heard. That one may only have passed it on.
     pub detected_by: NodeId,
@@ -20,13 +19,16 @@ pub struct Evidence {
     /// In [`Dialect::Tidings`](crate::Dialect) it is -log10 of the probability that a live node shows such failures.
     pub strength: Option<f64>,
     /// Whether the member's port refuses connections: its host is up, and its process has probably ended.
+    #[cfg_attr(feature = "serde", serde(default))]
     pub port_refuses: bool,
+    #[cfg_attr(feature = "serde", serde(default))]
     pub(crate) grounds: Grounds,
 }
 
-/// What an accusation rests on. It only words the log: recordings cannot hold it, so all values compare and
-/// print alike, or a replay would differ from its original.
+/// What an accusation rests on. It only words the log, and users can neither read nor set it, so all values compare and
+/// print alike.
 #[derive(Clone, Copy, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "kebab-case"))]
 pub(crate) enum Grounds {
     /// Another member's word, or unknown.
     #[default]

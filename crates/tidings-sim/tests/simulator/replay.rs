@@ -1,7 +1,5 @@
 //! The recording of a simulated node replays in isolation, with the same result.
 
-use std::path::Path;
-
 use std::time::Duration;
 
 use tidings_core::{Config, Dialect, Instant, Lifetime, Node, NodeId};
@@ -124,7 +122,6 @@ fn record_amid_faults(dialect: Dialect, has_datagrams: bool) -> Vec<u8> {
     world.recording(1).expect("it is recorded").to_vec()
 }
 
-/// If `SAMPLES` names a folder, this also writes the recordings there, as the samples of an unreleased format.
 #[test]
 fn recordings_that_begin_amid_faults_replay() {
     for (name, dialect, has_datagrams) in [
@@ -134,8 +131,5 @@ fn recordings_that_begin_amid_faults_replay() {
     ] {
         let recording = record_amid_faults(dialect, has_datagrams);
         assert!(replay(&recording).unwrap_or_else(|error| panic!("{name}: {error}")).steps > 10, "{name}");
-        if let Some(folder) = std::env::var_os("SAMPLES") {
-            std::fs::write(Path::new(&folder).join(format!("{name}.tidings")), recording).expect("a writable folder");
-        }
     }
 }

@@ -1,9 +1,12 @@
 //! Seed recordings, and an independent implementation of the recording file's framing.
+//!
+//! A fuzzer makes no headway in compressed data. So its inputs are [`unpacked`] recordings, which the target packs.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use lz4_flex::block::{compress_prepend_size, decompress_size_prepended, decompress_size_prepended_with_dict};
 use tidings_core::internal::record::{FORMAT, Recorder};
 use tidings_core::internal::{Carriers, Delta, KeyValueUpdate, NodeDelta, NodeIo, Via};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
@@ -18,19 +21,47 @@ use super::conversation;
 const MAGIC: &[u8] = b"TIDINGS\n";
 const HEADER_LEN: usize = 16;
 
-/// Returns the records in `data` with a correct file header, lengths and checksums.
+/// Returns the recording with its summary, checkpoint and outputs decompressed.
+///
+/// # Panics
+///
+/// Panics if the recording is damaged.
 #[must_use]
-pub fn repaired(data: &[u8]) -> Vec<u8> {
-    framed(FORMAT, payloads(data))
+pub fn unpacked(recording: &[u8]) -> Vec<u8> {
+    let mut outputs = Vec::new();
+    map_blocks(recording, |number, block| {
+        if number < 2 {
+            return decompress_size_prepended(block).expect("a summary or a checkpoint");
+        }
+        let cbor = decompress_size_prepended_with_dict(block, &outputs).expect("outputs");
+        outputs.extend(&cbor);
+        cbor
+    })
 }
 
-/// Like [`repaired`], but labels the records as those of format 12, which begin with the state.
+/// The reverse of [`unpacked`]. Whatever `data` is, the result has a correct file header, lengths and checksums.
 #[must_use]
-pub fn as_format_12(data: &[u8]) -> Vec<u8> {
-    framed(12, payloads(data))
+pub fn packed(data: &[u8]) -> Vec<u8> {
+    map_blocks(data, |_, cbor| compress_prepend_size(cbor))
 }
 
-/// Returns the encoded node state that follows the summary of a recording.
+/// Replaces the compressed part of each record that has one. `replace` also gets the record's number.
+fn map_blocks(data: &[u8], mut replace: impl FnMut(usize, &[u8]) -> Vec<u8>) -> Vec<u8> {
+    let payloads = payloads(data).enumerate().map(|(number, payload)| match (number, payload) {
+        (0 | 1, block) => replace(number, block),
+        (2.., [1, outputs @ ..]) => [vec![1], replace(number, outputs)].concat(),
+        _ => payload.to_vec(),
+    });
+    framed(FORMAT, payloads.collect::<Vec<_>>().iter().map(Vec::as_slice))
+}
+
+/// Returns the records in `data` as they are, with the file header of `format`, and correct lengths and checksums.
+#[must_use]
+pub fn as_format(format: u32, data: &[u8]) -> Vec<u8> {
+    framed(format, payloads(data))
+}
+
+/// Returns the node's state, which follows the summary of a recording.
 #[must_use]
 pub fn state(data: &[u8]) -> &[u8] {
     payloads(data).nth(1).unwrap_or_default()
@@ -83,18 +114,19 @@ pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     recorder.leave(end);
     recorder.set(end, "key", "too late", Lifetime::Forever).expect_err("the node has left");
     late.extend(recorder.take().bytes);
-    let fresh = begin(&mut node());
+    let (begun, fresh) = (unpacked(&begun), begin(&mut node()));
     vec![
         ("cut_off", begun[..begun.len() * 3 / 4].to_vec()),
         ("from_its_start", begun),
-        ("from_later_on", late),
-        ("messages", conversation::recording()),
-        ("refusals", conversation::refusals()),
-        ("no_step", fresh),
+        ("from_later_on", unpacked(&late)),
+        ("messages", unpacked(&conversation::recording())),
+        ("refusals", unpacked(&conversation::refusals())),
+        ("no_step", unpacked(&fresh)),
         (
             "format_12",
             include_bytes!("../../../released/tests/recordings/12/starts/condemned_and_challenged.tidings").to_vec(),
         ),
+        ("format_13", include_bytes!("../../../released/tests/recordings/13/every_kind.tidings").to_vec()),
         ("other_format", [MAGIC, &u32::MAX.to_le_bytes()].concat()),
         ("empty", vec![]),
     ]

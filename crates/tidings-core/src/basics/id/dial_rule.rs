@@ -158,13 +158,12 @@ mod tests {
         assert_eq!("fd00::1".parse::<DialRule>().unwrap().to_string(), "fd00::1/128");
     }
 
-    /// Recordings hold these bytes.
     #[cfg(feature = "record")]
     #[test]
-    fn dial_rule_is_stored_as_address_prefix_length_and_ports() {
-        let (rule, stored) = ("10.1.0.0/16:5-6".parse::<DialRule>().unwrap(), [0, 10, 1, 0, 0, 16, 5, 6]);
-        assert_eq!(postcard::to_vec(&rule).unwrap(), stored);
-        assert_eq!(postcard::from_bytes::<DialRule>(&stored).unwrap(), rule);
+    fn dial_rule_round_trips_through_a_binary_format() {
+        let rule = "10.1.0.0/16:5-6".parse::<DialRule>().unwrap();
+        let bytes = cbor4ii::serde::to_vec(alloc::vec::Vec::new(), &rule).unwrap();
+        assert_eq!(cbor4ii::serde::from_slice::<DialRule>(&bytes).unwrap(), rule);
     }
 
     #[test]

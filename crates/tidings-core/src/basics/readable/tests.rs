@@ -1,4 +1,4 @@
-use alloc::string::{String, ToString};
+use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -13,7 +13,7 @@ use crate::node::{Carriers, Node};
 use crate::state::{Lifetime, ValueStatus, VersionedValue};
 use crate::status::event::{Event, EventKind};
 use crate::suspicion::evidence::Evidence;
-use crate::testing::{config, id, secs, seed};
+use crate::testing::{id, secs, seed};
 
 fn one() -> NodeId {
     NodeId::new("one", 7, Address::new("fe80::1", 7001))
@@ -109,34 +109,17 @@ fn events_round_trip_and_serialize_under_their_names() {
     );
 }
 
-/// What a recording holds is as compact as if nobody ever read it.
 #[cfg(feature = "record")]
 #[test]
-fn binary_formats_serialize_values_as_plain_tuples() {
-    fn bytes(value: &impl serde::Serialize) -> Vec<u8> {
-        postcard::to_vec(value).unwrap()
-    }
-    let address = Address::new("h", 300);
-    assert_eq!(bytes(&address), bytes(&("h", 300_u16)));
-    assert_eq!(bytes(&id("a", 5)), bytes(&("a", 5_u64, Address::new("a", 7000), None::<String>)));
-    assert_eq!(bytes(&Instant::from_nanos(900)), bytes(&900_u64));
-    let evidence = Evidence::new(Duration::new(2, 7), id("a", 1), None);
-    assert_eq!(bytes(&evidence), bytes(&(2_u64, 7_u32, id("a", 1), None::<f64>)));
-    let config = config("a");
-    let encoded = bytes(&config);
-    assert_eq!(postcard::from_bytes::<Config>(&encoded).unwrap(), config);
-}
-
-#[cfg(feature = "record")]
-#[test]
-fn evidence_round_trips_with_and_without_a_refusal() {
+fn evidence_keeps_its_wording_in_text_and_in_binary() {
+    let grounds = crate::suspicion::evidence::Grounds::Probes { failed: 12, members: 5 };
     for (strength, port_refuses) in [None, Some(0.0), Some(6.5)].into_iter().flat_map(|of| [(of, false), (of, true)]) {
-        let evidence = Evidence { port_refuses, ..Evidence::new(Duration::from_secs(2), one(), strength) };
-        let mut buffer = [0; 200];
-        assert_eq!(postcard::from_bytes(postcard::to_slice(&evidence, &mut buffer).unwrap()).as_ref(), Ok(&evidence));
-        let mut json = to_value(&evidence).unwrap();
-        assert_eq!(from_value::<Evidence>(json.clone()).unwrap(), evidence);
-        json.as_object_mut().unwrap().remove("port_refuses").unwrap();
+        let evidence = Evidence { port_refuses, grounds, ..Evidence::new(Duration::from_secs(2), one(), strength) };
+        let (cbor, mut json) = (cbor4ii::serde::to_vec(Vec::new(), &evidence).unwrap(), to_value(&evidence).unwrap());
+        for read in [cbor4ii::serde::from_slice::<Evidence>(&cbor).unwrap(), from_value(json.clone()).unwrap()] {
+            assert_eq!((&read, read.to_string()), (&evidence, evidence.to_string()));
+        }
+        json.as_object_mut().unwrap().retain(|name, _| name != "port_refuses" && name != "grounds");
         assert!(!from_value::<Evidence>(json).unwrap().port_refuses);
     }
 }

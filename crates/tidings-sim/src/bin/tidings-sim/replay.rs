@@ -4,11 +4,12 @@
 mod summary;
 
 use std::error::Error;
+use std::fmt::Display;
 use std::fs;
 use std::process::ExitCode;
 
-use tidings_core::internal::record::{Escaped, Input, Recording, ReplayedStep, Step, Steps};
-use tidings_core::invariants;
+use tidings_core::internal::record::{Escaped, Recording, ReplayedStep, Transcript};
+use tidings_core::{Instant, invariants};
 use tidings_driver::internal::command_line;
 use tidings_sim::internal::PacketText;
 use tidings_sim::record::{self, End, ReadError};
@@ -19,8 +20,7 @@ use crate::say::say;
 pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
     let bytes = fs::read(&args.file).map_err(|error| format!("{}: {error}", args.file.display()))?;
     let of_file = |error| format!("{}: {error}", args.file.display());
-    let steps = Steps::new(&bytes).map_err(of_file)?;
-    let first_written_by = steps.first_written_by();
+    let transcript = Transcript::new(&bytes).map_err(of_file)?;
     let recording = Recording::new(&bytes);
     match record::summary(&bytes) {
         Ok(summary) => {
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
     }
     let mut recording = match recording {
         Ok(recording) => recording,
-        Err(error) => return show_recorded(args, steps, &error, bytes.len()),
+        Err(error) => return show_recorded(args, transcript, shown_from(args), &error, bytes.len()),
     };
     let mut node = recording.start();
     let shown_from = shown_from(args);
@@ -45,6 +45,9 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
         let step = match recording.next_step() {
             Ok(Some(step)) => step,
             Ok(None) => break,
+            Err(error @ ReadError::IncompatibleInput { step, .. }) => {
+                return show_recorded(args, transcript, shown_from.max(step), &error, bytes.len());
+            }
             Err(error) => {
                 say!("{steps} steps matched the recording; then");
                 return Err(error.into());
@@ -53,7 +56,7 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
         let is_shown = step.number >= shown_from;
         if is_shown || step.output.is_none() {
             // Print the step before feeding it, in case the node panics.
-            say!("{}", title(&step));
+            show_input(step.number, step.at, &step.input, step.input.packet());
         }
         if step.output.is_none() {
             say!("    no outputs recorded: the node panicked on this input, or the recording ends here");
@@ -66,9 +69,6 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
             say!("{difference}");
             fed.packets.iter().for_each(|packet| say!("    now sent: {}", Escaped(PacketText(packet))));
             differing += 1;
-            if let Some(commit) = first_written_by.filter(|_| differing == 1) {
-                say!("another version may have made the recording; commit {commit} was the first to write its format");
-            }
             if !args.keep_going {
                 return Ok(ExitCode::FAILURE);
             }
@@ -88,16 +88,17 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
     Ok(if differing == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Shows the steps of a recording that this version cannot replay, and how to replay it.
+/// Shows the steps of a recording that this version cannot replay, from `shown_from` on, and how to replay it.
 fn show_recorded(
     args: &ReplayArgs,
-    mut recording: Steps<'_>,
+    mut recording: Transcript<'_>,
+    shown_from: u64,
     why: &ReadError,
     len: usize,
 ) -> Result<ExitCode, Box<dyn Error>> {
-    let shown = show_steps(args, &mut recording, len);
+    let shown = show_steps(&mut recording, shown_from, len);
     say!("{}: {why}", args.file.display());
-    if let Some(commit) = recording.first_written_by()
+    if let Some(commit) = recording.replayed_by()
         && let Some(replay) =
             command_line("cargo run --release -p tidings-sim -- replay", &[], &[&args.file.to_string_lossy()])
     {
@@ -108,20 +109,20 @@ fn show_recorded(
     Ok(ExitCode::FAILURE)
 }
 
-fn show_steps(args: &ReplayArgs, recording: &mut Steps<'_>, len: usize) -> Result<(), ReadError> {
+fn show_steps(recording: &mut Transcript<'_>, shown_from: u64, len: usize) -> Result<(), ReadError> {
     let (mut steps, mut last) = (0, None);
     while let Some(step) = recording.next_step()? {
-        if step.number >= shown_from(args) {
-            say!("{}", title(&step));
-            match &step.output {
-                Some(output) => output.to_string().lines().for_each(|line| say!("    {line}")),
+        if step.number >= shown_from {
+            show_input(step.number, step.at, &step.input, step.packet);
+            match &step.outputs {
+                Some(outputs) => outputs.lines().for_each(|line| say!("    {line}")),
                 None => say!("    no outputs recorded"),
             }
         }
         (steps, last) = (step.number, Some(step.at));
     }
     let until = last.map_or_else(String::new, |at| format!(" until {at:?}"));
-    let shown = if shown_from(args) == u64::MAX { "; --verbose shows them" } else { "" };
+    let shown = if shown_from == u64::MAX { "; --verbose shows them" } else { "" };
     say!("{steps} steps{until} are recorded{shown}");
     tell_end(recording.end(), len);
     Ok(())
@@ -139,11 +140,10 @@ fn tell_end(end: End, len: usize) {
     }
 }
 
-fn title(step: &Step<'_>) -> String {
-    let title = format!("step {} at {:?}: {}", step.number, step.at, step.input);
-    match &step.input {
-        Input::Packet { packet, .. } => format!("{title}\n    received: {}", Escaped(PacketText(packet))),
-        _ => title,
+fn show_input(number: u64, at: Instant, input: &impl Display, packet: Option<&[u8]>) {
+    say!("step {number} at {at:?}: {input}");
+    if let Some(packet) = packet {
+        say!("    received: {}", Escaped(PacketText(packet)));
     }
 }
 

@@ -5,7 +5,11 @@ use tidings_sim::record::{MemberState, RecordedMember, RecordedValue, Summary};
 
 use crate::say::say;
 
-pub(super) fn introduce(Summary { name, cluster_id, members, .. }: &Summary) {
+pub(super) fn introduce(Summary { version, name, cluster_id, members, .. }: &Summary) {
+    const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
+    if let Some(version) = version.as_ref().filter(|version| *version != OWN_VERSION) {
+        say!("tidings {} made the recording, and this is {OWN_VERSION}, so its outputs may differ", Escaped(version));
+    }
     let count = |state| members.values().filter(|member| member.state == state).count();
     let live = count(MemberState::Live) + count(MemberState::Suspect);
     let (dead, left) = (count(MemberState::Dead), count(MemberState::Left));

@@ -8,8 +8,8 @@ use core::time::Duration;
 
 use serde::Deserialize;
 
-use super::super::summary::{MemberState, RecordedValue};
-use super::config::NodeId;
+use super::super::super::summary::{MemberState, RecordedValue};
+use super::super::id::NodeId;
 
 /// The recorded node itself.
 #[derive(Deserialize)]

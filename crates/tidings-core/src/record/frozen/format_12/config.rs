@@ -7,6 +7,8 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::super::id::{Address, NodeId};
+
 #[derive(Deserialize, Serialize)]
 pub(super) struct Config<'a> {
     pub(super) node_id: NodeId<'a>,
@@ -24,21 +26,6 @@ pub(super) struct Config<'a> {
     dialect: Option<Dialect>,
     detection: Detection,
     limits: Limits,
-}
-
-#[derive(Deserialize, Serialize)]
-pub(super) struct NodeId<'a> {
-    pub(super) name: &'a str,
-    pub(super) generation_id: u64,
-    pub(super) address: Address<'a>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) tls_name: Option<&'a str>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Address<'a> {
-    host: &'a str,
-    port: u16,
 }
 
 #[derive(Deserialize)]
@@ -110,16 +97,6 @@ struct DecodeLimits {
     max_key_values: u64,
 }
 
-impl fmt::Display for Address<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Address { host, port: 0 } if host.starts_with("dnssrv+") => f.write_str(host),
-            Address { host, port } if host.contains(':') => write!(f, "[{host}]:{port}"),
-            Address { host, port } => write!(f, "{host}:{port}"),
-        }
-    }
-}
-
 impl fmt::Display for DialRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let DialRule { network, prefix_len, ports: (first, last) } = *self;
@@ -131,12 +108,6 @@ impl fmt::Display for DialRule {
             IpAddr::V6(_) => write!(f, "[{network}/{prefix_len}]:{first}")?,
         }
         if first == last { Ok(()) } else { write!(f, "-{last}") }
-    }
-}
-
-impl Serialize for Address<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
     }
 }
 

@@ -1,10 +1,6 @@
 //! Reads the summary from a checkpoint of format 12, which commit ed416ffe writes. That format has no summary of its own.
 //!
-//! **This folder is frozen.** Its types mirror that commit's `Node` field by field, as far as the last member, because
-//! postcard stores neither names nor lengths of fields. They must not follow the node's types, and so import none.
-//!
-//! A field that begins with `_` is only skipped. It has the simplest type with the same encoding: `u64` for an instant,
-//! `i64` for a sign of life, `u32` for an enum without fields, a tuple for a struct, and a list of pairs for a map.
+//! The types mirror that commit's `Node` field by field, as far as the last member.
 
 mod config;
 mod members;
@@ -14,8 +10,9 @@ use alloc::vec::Vec;
 
 use serde::Deserialize;
 
-use super::summary::{MemberState, RecordedMember, Summary, settings_of};
-use config::{Config, NodeId};
+use super::super::summary::{MemberState, RecordedMember, Summary, settings_of};
+use super::id::NodeId;
+use config::Config;
 use members::{KeyValues, Own, Peer};
 
 /// The start of a node's first field, `Knowledge`.
@@ -30,11 +27,12 @@ struct Knowledge<'a> {
 }
 
 /// Returns `None` if `checkpoint` does not begin like one of format 12.
-pub(super) fn summary(checkpoint: &[u8]) -> Option<Summary> {
+pub(crate) fn summary(checkpoint: &[u8]) -> Option<Summary> {
     let (Knowledge { config, own, peers, .. }, _rest) = postcard::take_from_bytes(checkpoint).ok()?;
     let peers = peers.iter().map(|(id, peer)| (id, peer.state(), &peer.key_values));
     let members = peers.chain([(&config.node_id, own.state(), &own.key_values)]);
     Some(Summary {
+        version: None,
         name: config.node_id.name.into(),
         cluster_id: config.cluster_id.into(),
         settings: settings_of(&config)?,

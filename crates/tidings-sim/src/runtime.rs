@@ -148,6 +148,11 @@ pub(crate) fn elapsed() -> Duration {
     engine::existing(|engine| engine.elapsed())
 }
 
+/// Returns [`Sim::fingerprint`] of this thread's simulation, which may have ended.
+pub(crate) fn fingerprint() -> u64 {
+    engine::existing(|engine| engine.hash.digest())
+}
+
 /// Implements the driver's [`Runtime`] in a [`Sim`].
 ///
 /// It works only on the thread of the `Sim`. Elsewhere, sockets return errors, and `spawn` and the clocks panic.

@@ -86,6 +86,8 @@ impl fmt::Display for Guarantee {
 pub struct Outcome {
     /// The virtual time that passed.
     pub elapsed: Duration,
+    /// The run's [fingerprint](crate::runtime::Sim::fingerprint).
+    pub trace_hash: u64,
     /// The first violation of each broken guarantee.
     pub violations: BTreeMap<Guarantee, String>,
     /// The message of a panic, which ends the run.

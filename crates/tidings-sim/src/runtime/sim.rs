@@ -200,7 +200,7 @@ impl Sim {
     /// the same seed have different fingerprints, they depend on something besides the seed.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
-        engine::existing(|engine| engine.hash.digest())
+        super::fingerprint()
     }
 
     #[track_caller]

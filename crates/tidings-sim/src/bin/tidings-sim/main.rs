@@ -13,6 +13,7 @@ mod say;
 mod search;
 mod swarm;
 mod usage;
+mod trace_hash;
 mod users;
 
 use std::process::ExitCode;

@@ -11,11 +11,11 @@ use tidings_core::Dialect;
 use tidings_driver::internal::command_line;
 use tidings_sim::swarm::{self, Kind};
 use tidings_sim::{Report, Setup};
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cli::{SwarmArgs, write};
 use crate::pool::Pool;
 use crate::say::say;
+use crate::trace_hash::TraceHash;
 
 /// The maximum number of runs spent on shrinking a failing scenario.
 const SHRINK_RUNS: usize = 400;
@@ -27,8 +27,7 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     let pool = Pool::new(args.seeds, args.jobs, args.run_for);
     let began = Instant::now();
     let (mut runs, mut virtual_s, mut failed) = (0, 0.0, Vec::new());
-    // Combines the trace hashes of all runs, independently of the order in which the runs finish.
-    let mut trace_hash = 0;
+    let mut trace = TraceHash::default();
     let seeds = args.from..args.from.saturating_add(args.seeds);
     pool.run(
         seeds,
@@ -37,7 +36,7 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
             runs += 1;
             virtual_s += outcome.virtual_s;
             if let Some(hash) = outcome.trace_hash {
-                trace_hash ^= xxh3_64(format!("{seed} {hash}").as_bytes());
+                trace.add(seed, hash);
             }
             let Some(why) = outcome.failure else { return ControlFlow::Continue(()) };
             failed.push((seed, why));
@@ -54,7 +53,7 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
         virtual_s / 3600.0,
         failed.len()
     );
-    say!("trace {trace_hash:016x}");
+    say!("trace {trace}");
     for (seed, why) in &failed {
         say!("seed {seed}: {why}\n  {}", command(*seed, args.kind, args.dialect));
     }

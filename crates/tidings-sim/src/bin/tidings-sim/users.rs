@@ -10,6 +10,7 @@ use tidings_sim::internal::{parse_duration, users};
 
 use crate::pool::Pool;
 use crate::say::say;
+use crate::trace_hash::TraceHash;
 
 #[derive(Args, Debug)]
 pub(crate) struct UsersArgs {
@@ -56,6 +57,7 @@ pub(crate) fn run(args: &UsersArgs) -> ExitCode {
     let mut runs = 0;
     let mut simulated = Duration::ZERO;
     let mut failed = 0;
+    let mut trace = TraceHash::default();
 
     pool.run(
         seeds,
@@ -63,6 +65,7 @@ pub(crate) fn run(args: &UsersArgs) -> ExitCode {
         |(seed, outcome)| {
             runs += 1;
             simulated += outcome.elapsed;
+            trace.add(seed, outcome.trace_hash);
             for line in &outcome.trace {
                 pool.bar.suspend(|| say!("{line}"));
             }
@@ -83,6 +86,7 @@ pub(crate) fn run(args: &UsersArgs) -> ExitCode {
         pool.jobs(),
         simulated.as_secs_f64() / 3600.0,
     );
+    say!("trace {trace}");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -17,7 +17,7 @@ use super::readers::Readings;
 use super::settings::{Habits, Settings};
 use super::writes::{Write, Writes};
 use super::{Guarantee, Outcome};
-use crate::runtime::elapsed;
+use crate::runtime::{elapsed, fingerprint};
 
 /// The history, shared by the operator and all tasks.
 #[derive(Clone)]
@@ -198,6 +198,6 @@ impl History {
     }
 
     pub(super) fn take_outcome(&mut self) -> Outcome {
-        Outcome { elapsed: elapsed(), ..self.outcome.take() }
+        Outcome { elapsed: elapsed(), trace_hash: fingerprint(), ..self.outcome.take() }
     }
 }

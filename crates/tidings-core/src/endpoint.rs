@@ -279,7 +279,9 @@ impl Endpoint {
             self.starvation.note_clock_step(self.node.caller_clock().latest());
             self.warn(Warning::ClockSteppedBack(step));
         }
-        if self.starvation.note(self.node.last_input(), self.node.knowledge().pacer.busy_since(self.node.last_input()))
+        if self
+            .starvation
+            .note(self.node.last_input(), self.node.knowledge().health.status(self.node.last_input()).busy_since())
         {
             self.warn(Warning::CpuStarved);
         }

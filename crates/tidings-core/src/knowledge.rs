@@ -15,6 +15,7 @@ use crate::basics::time::{Instant, LastSeen, Moment};
 use crate::config::settings::ReportedSettings;
 use crate::config::{Config, Dialect};
 use crate::exchange::Source;
+use crate::health::{LocalHealth, Policy};
 use crate::knowledge::agreement::Agreement;
 use crate::knowledge::confirmation::{Confirmation, REPLICAS};
 use crate::members::{Env, Members, Provenance};
@@ -24,7 +25,7 @@ use crate::state::{Claim, Complete, KeyChange, KeyValueUpdate, OwnState};
 use crate::status::event::{EventKind, EventQueue};
 use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
-use crate::suspicion::{Detector, DigestCoverage, LocalHealth};
+use crate::suspicion::{Detector, DigestCoverage};
 use crate::transport::pool::Pool;
 use catch_up::CatchUp;
 use claims::Claims;
@@ -102,11 +103,16 @@ impl Knowledge {
         }
     }
 
+    /// Returns what this node may do in its present condition.
+    pub(crate) fn policy(&self, now: Instant) -> Policy<'_> {
+        self.health.policy(now, &self.config)
+    }
+
     /// Returns the members, and the context needed to change them.
     pub(crate) fn members(&mut self, at: Moment) -> (&mut Members, Env<'_>) {
         let detector = self.detector();
         let has_key = self.pacer.handshake == Handshake::Key;
-        let is_cpu_starved = self.pacer.is_busy(at.now);
+        let saves_cpu = self.policy(at.now).saves_cpu();
         let Knowledge { members, config, events, stats, .. } = self;
         let source = Source::default();
         let speaker = None;
@@ -117,7 +123,7 @@ impl Knowledge {
                 active: at.active,
                 detector,
                 has_key,
-                is_cpu_starved,
+                saves_cpu,
                 source,
                 speaker,
                 config,
@@ -161,7 +167,7 @@ impl Knowledge {
 
     /// Returns the failure detector's current parameters, adjusted for local health and digest coverage.
     pub(crate) fn detector(&self) -> Detector {
-        Detector::new(&self.config, self.health.failure_ratio()).with_coverage(self.coverage.share())
+        Detector::new(&self.config, self.health.heartbeat_failure_ratio()).with_coverage(self.coverage.share())
     }
 
     pub(crate) fn emit(&mut self, kind: EventKind) {

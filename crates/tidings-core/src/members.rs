@@ -82,8 +82,8 @@ pub(crate) struct Env<'a> {
     pub(crate) detector: Detector,
     /// Whether only nodes with the cluster's key can answer this node.
     pub(crate) has_key: bool,
-    /// Whether this node is short of processor time, and can afford few dials.
-    pub(crate) is_cpu_starved: bool,
+    /// Whether this node must save processor time, and can afford few dials.
+    pub(crate) saves_cpu: bool,
     /// The host and the node whose message causes the change. The defaults stand for this node's own findings.
     pub(crate) source: Source,
     pub(crate) speaker: Option<&'a NodeId>,

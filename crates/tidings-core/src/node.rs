@@ -19,6 +19,7 @@ use crate::dialect;
 use crate::dialect::aiocluster::Aiocluster;
 use crate::dialect::tidings::Tidings;
 use crate::exchange::{Closed, ExchangeId, Exchanges, Outcome, Pending, Purpose, Stage, Timing, Transmit};
+use crate::health::LocalHealth;
 use crate::knowledge::Knowledge;
 use crate::members::ForgetError;
 use crate::node::caller_clock::CallerClock;
@@ -29,8 +30,8 @@ use crate::node::seeds::own_addresses::OwnAddresses;
 use crate::node::seeds::own_seeds::OwnSeeds;
 use crate::node::seeds::search::SeedSearch;
 use crate::node::seeds::verdicts::Verdicts;
+use crate::pacer::Carrier;
 use crate::pacer::backoff::Backoff;
-use crate::pacer::{Carrier, LATE};
 use crate::state::OwnState;
 use crate::status::event::EventKind;
 use crate::status::stats::Stats;
@@ -39,10 +40,6 @@ use crate::transport::datagrams::Datagrams;
 
 /// The shortest delay that counts as a pause of this process. Shorter ones are normal scheduler jitter.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
-
-/// The longest pause after which a node that detects its lateness may make a verdict at once. Under a tight CPU
-/// quota, the probes of a single case cause pauses of over a second.
-const MAX_STALL: Duration = Duration::from_millis(1_500);
 
 /// The protocol state of one member. An [`Endpoint`](crate::Endpoint) runs it, and hands it out for reading the cluster
 /// and for commands.
@@ -374,7 +371,7 @@ impl Node {
         self.input_gaps.input(before, self.now);
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);
         // Of several inputs after a stall, only the first is late.
-        let least = if self.knowledge.config.detect_lateness { LATE } else { tolerance };
+        let least = LocalHealth::least_lateness(&self.knowledge.config).unwrap_or(tolerance);
         if self.now >= before + least
             && let Some(deadline) = self.next_deadline(before)
         {
@@ -385,15 +382,11 @@ impl Node {
 
     /// Accounts for an input that may have come later than `expected`. The previous one came at `before`.
     ///
-    /// A delay has up to three effects, each with a threshold of its own: from [`LATE`] it slows the pacer, beyond
-    /// [`MAX_STALL`] it prevents verdicts, and beyond `tolerance` it is a pause, which the active clock leaves out.
+    /// Local health decides whether the delay slows the pacer, and whether it postpones verdicts. Beyond `tolerance` it is
+    /// also a pause, which the active clock leaves out.
     fn note_delay(&mut self, before: Instant, expected: Instant, tolerance: Duration) {
         self.note_lateness(self.now.saturating_duration_since(expected));
-
-        let is_long = self.now > expected + MAX_STALL;
-        if is_long && let Some(tidings) = &mut self.tidings {
-            tidings.detection.stalls.note(expected, self.now, &self.knowledge.config);
-        }
+        let concerns_detector = self.knowledge.health.note_stall(expected, self.now, &self.knowledge.config);
 
         let stopped_at = Moment { now: before, active: self.clock.at(before) };
         if self.clock.notice(self.now, expected, tolerance) {
@@ -402,11 +395,8 @@ impl Node {
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
             self.exchanges.extend_deadlines_to(self.clock.at(self.now) + MIN_PAUSE);
             let at = self.last_moment();
-            // A node that detects its lateness already gives its dials more time, so its detector can ignore a short
-            // stall.
-            let is_short_stall = self.knowledge.config.detect_lateness && !is_long;
-            if !is_short_stall && let Some(tidings) = &mut self.tidings {
-                tidings.woke(&self.knowledge, at, stopped_at);
+            if concerns_detector && let Some(tidings) = &mut self.tidings {
+                tidings.woke(&mut self.knowledge, at, stopped_at);
             }
         }
     }
@@ -423,7 +413,7 @@ impl Node {
 
     /// Returns the longest time that this input may have waited for this process.
     fn longest_wait(&self, at: Moment) -> Duration {
-        self.input_gaps.longest_wait(at.now, self.knowledge.pacer.busy_since(at.now))
+        self.input_gaps.longest_wait(at.now, self.knowledge.policy(at.now).inputs_may_wait_since())
     }
 
     /// Accepts an exchange that the peer opened up to `may_have_waited` ago. Returns `None` if no slot is free; idle
@@ -452,7 +442,7 @@ impl Node {
     }
 
     /// Ends an exchange. If it was a dial that failed, records that for the member, hurries the search for seeds, backs
-    /// off from the address, lowers this node's health, and lets the prober open a case.
+    /// off from the address, lowers this node's health, and lets the prober start probing.
     fn end_exchange(&mut self, exchange: ExchangeId, outcome: Outcome) {
         self.end_transfer(exchange, outcome);
 
@@ -483,7 +473,7 @@ impl Node {
         }
 
         if measures_reach {
-            self.knowledge.health.exchange_over(outcome);
+            self.knowledge.health.note_heartbeat_exchange(outcome);
         }
 
         let at = self.last_moment();
@@ -520,8 +510,7 @@ impl Node {
     fn miss_answer(&mut self, address: &Address, outcome: Outcome, carrier: Carrier) {
         let outcome = match outcome {
             Outcome::Cancelled => return,
-            // Congestion says nothing about the member. Agents would report it as unreachable, and add to the congestion.
-            Outcome::TimedOut if self.is_congested(self.now) => return,
+            Outcome::TimedOut if !self.knowledge.policy(self.now).records_timeouts() => return,
             // The exchange ended normally, but none of the peer's packets was accepted.
             Outcome::Done => Outcome::Rejected,
             _ => outcome,

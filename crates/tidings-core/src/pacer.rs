@@ -14,7 +14,6 @@
 mod allowance;
 pub(crate) mod backoff;
 mod bucket;
-mod lateness;
 mod waves;
 
 use alloc::collections::VecDeque;
@@ -25,11 +24,9 @@ use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::exchange::{Priority, Purpose};
 use allowance::Allowance;
-use lateness::Lateness;
 use waves::Waves;
 
 pub(crate) use bucket::Bucket;
-pub(crate) use lateness::LATE;
 pub(crate) use waves::COALESCE_DELAY;
 
 /// The most dials that wait with one priority, apart from deliveries and transfers. Those are limited by their callers.
@@ -139,7 +136,8 @@ pub(crate) struct Pacer {
     probes: Bucket,
     urgent: Bucket,
     waves: Waves,
-    lateness: Lateness,
+    /// Until this time, a limited allowance is for lack of processor time, and applies to probes and messages too.
+    saves_cpu_until: Instant,
     pub(crate) handshake: Handshake,
 }
 
@@ -255,7 +253,7 @@ impl Pacer {
 
     /// Returns whether congestion limits the allowance, while this node has processor time to spare.
     fn limits_only_gossip(&self, now: Instant) -> bool {
-        self.allowance.is_cut_for_congestion() && !self.is_busy(now)
+        self.allowance.is_cut_for_congestion() && self.saves_cpu_until <= now
     }
 
     /// Counts a probe against `detection.probe_budget`.
@@ -338,30 +336,19 @@ impl Pacer {
 
     // ---- lateness ----
 
-    /// Records that this node runs later than its timer was set for, by `late`. If it is busy then, halves the
-    /// allowance, at most once in a period. Returns whether it has just become busy.
-    pub(crate) fn ran_late(&mut self, now: Instant, late: Duration, config: &Config) -> bool {
-        let was_busy = self.is_busy(now - late);
-        self.lateness.note(now, late);
-        if self.is_busy(now) {
+    /// Records that a timer has run late, and until when this node must save processor time. If it must now, halves the
+    /// allowance, at most once in a period.
+    pub(crate) fn ran_late(&mut self, now: Instant, saves_cpu_until: Instant, config: &Config) {
+        self.saves_cpu_until = saves_cpu_until;
+        if now < saves_cpu_until {
             self.allowance.halve(now, self.cost(Carrier::Connection), config);
         }
         self.allowance.postpone_trial(now);
-        self.is_busy(now) && !was_busy
     }
 
     /// Adjusts the allowance to the last round.
     pub(crate) fn begin_round(&mut self, now: Instant, config: &Config) {
         self.allowance.begin_round(now, config);
-    }
-
-    /// Returns since when this node has been short of processor time, if it is.
-    pub(crate) fn busy_since(&self, now: Instant) -> Option<Instant> {
-        self.lateness.busy_since(now)
-    }
-
-    pub(crate) fn is_busy(&self, now: Instant) -> bool {
-        self.busy_since(now).is_some()
     }
 }
 

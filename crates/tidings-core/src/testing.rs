@@ -18,7 +18,7 @@ use crate::basics::time::Instant;
 use crate::config::{Config, Dialect};
 use crate::dialect::aiocluster::{Sender, known_id};
 use crate::exchange::Source;
-use crate::members::{Env, Members};
+use crate::members::{Env, Members, Peer};
 use crate::state::KeyValueUpdate;
 use crate::state::ValueStatus;
 use crate::status::event::{EventKind, EventQueue};
@@ -147,7 +147,7 @@ pub(crate) fn members(config: &Config, live: &[NodeId], dead: &[NodeId]) -> Memb
         let now = NOW - Duration::from_secs(ago);
         let mut env = Env {
             has_key: false,
-            is_cpu_starved: false,
+            saves_cpu: false,
             now,
             active: now,
             detector: Detector::new(config, 0.0),
@@ -165,6 +165,14 @@ pub(crate) fn members(config: &Config, live: &[NodeId], dead: &[NodeId]) -> Memb
         }
     }
     members
+}
+
+/// A live member that has answered after each of these times, in milliseconds.
+pub(crate) fn peer_with_round_trips(round_trips: &[u64]) -> Peer {
+    let id = id("x", 1);
+    let mut members = members(&config("a"), core::slice::from_ref(&id), &[]);
+    round_trips.iter().for_each(|millis| assert!(members.answered(&id, Duration::from_millis(*millis))));
+    members.get(&id).expect("it is a member").clone()
 }
 
 /// When the members of [`members`] are as they are said to be.

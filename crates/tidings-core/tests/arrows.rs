@@ -99,9 +99,12 @@ fn in_cycles(mut arrows: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String,
 /// that come after it, so there is no cycle.
 fn assert_floors(page: &str, top: &str, arrows: &BTreeMap<String, BTreeSet<String>>) {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).expect("the page is here");
-    let diagram = text.lines().skip_while(|line| !line.starts_with(&format!("    {top} ")));
+    // In a source file, the diagram is part of the module's comment.
+    let diagram =
+        text.lines().map(|line| line.strip_prefix("//!").map_or(line, |line| line.strip_prefix(' ').unwrap_or(line)));
+    let diagram = diagram.skip_while(|line| !line.starts_with(&format!("    {top} ")));
     // Each line begins with the name of its floor.
-    let floors = diagram.take_while(|line| !line.is_empty());
+    let floors = diagram.take_while(|line| line.starts_with(' '));
     let drawn: Vec<&str> = floors.flat_map(|line| line.split_whitespace().skip(1)).collect();
     let mut sorted = drawn.clone();
     sorted.sort_unstable();
@@ -198,12 +201,67 @@ fn only_the_pacing_module_starts_exchanges() {
 fn modules_of_the_tidings_dialect_have_no_import_cycle() {
     // The detector has two layers: other modules read its state, and its prober acts on them.
     let mut arrows = arrows("src/dialect/tidings", "dialect::tidings::", |module, code| {
-        if module == "detector" && code.contains("impl Prober") { "prober".to_owned() } else { module }
+        if module == "detector" && code.contains("Prober<") { "prober".to_owned() } else { module }
     });
     assert!(arrows["replication"].contains("view"), "{arrows:?}");
     // The dialect's own file defines these two.
     arrows.values_mut().for_each(|named| named.retain(|name| name != "Tidings" && name != "MemberRef"));
     assert_floors("../../docs/architecture.md", "speaks", &arrows);
+}
+
+/// Returns the code of each file in a folder of the core, by the file's name without its extension.
+fn files_in(folder: &str) -> BTreeMap<String, String> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+    let mut files = Vec::new();
+    rust_files(&folder, &mut files);
+    let name = |file: &Path| file.strip_prefix(&folder).expect("a source").with_extension("").display().to_string();
+    files.iter().map(|file| (name(file), code(&fs::read_to_string(file).expect("a source is text")))).collect()
+}
+
+/// The methods of one type need no imports, so this follows the calls: each file with those whose methods it calls.
+fn calls_between(files: &BTreeMap<String, String>) -> BTreeMap<String, BTreeSet<String>> {
+    let names_after = |code: &str, prefix: &str| -> BTreeSet<String> {
+        let name = |rest: &str| Some(rest.split(['(', '<']).next()?.to_owned());
+        code.split(prefix).skip(1).filter_map(name).collect()
+    };
+    let defined: Vec<_> = files.iter().map(|(file, code)| (file, names_after(code, "fn "))).collect();
+    let callees = |code: &str| {
+        // A call that the formatter has wrapped has white space before its dot.
+        let called = names_after(&code.split_whitespace().collect::<String>(), "self.");
+        defined.iter().filter(|(_, names)| !names.is_disjoint(&called)).map(|(file, _)| (*file).clone()).collect()
+    };
+    files.iter().map(|(file, code)| (file.clone(), callees(code))).collect()
+}
+
+#[test]
+fn files_of_the_prober_call_only_what_its_root_draws_below_them() {
+    let mut files = files_in("src/dialect/tidings/detector/prober");
+    files.retain(|_, code| code.contains("impl Prober"));
+    let calls = calls_between(&files);
+    assert!(calls["outcomes"].contains("accusing") && calls["accusing"].contains("reports"), "{calls:?}");
+    assert_floors("src/dialect/tidings/detector/prober.rs", "inputs", &calls);
+}
+
+#[test]
+fn suspicions_call_neither_the_prober_nor_each_other_in_a_circle() {
+    let mut files = files_in("src/dialect/tidings/detector/suspicions");
+    for (file, code) in &files {
+        let above = ["dialect", "knowledge", "node", "pacer", "exchange"];
+        assert!(!named(code).iter().any(|name| above.contains(&name.as_str())) && !code.contains("prober"), "{file}");
+    }
+    files.retain(|_, code| code.contains("impl Suspicions"));
+    let calls = calls_between(&files);
+    assert!(calls["accusations"].contains("verdict"), "{calls:?}");
+    assert_eq!(in_cycles(calls), BTreeMap::new());
+}
+
+/// Every decision asks the `Policy` what it may do.
+#[test]
+fn only_reports_to_users_and_peers_read_the_status_of_local_health() {
+    let files = files_in("src");
+    let reads = |code: &str| code.split_whitespace().collect::<String>().contains("health.status(");
+    let readers = files.iter().filter(|(_, code)| reads(code)).map(|(file, _)| file.replace('\\', "/"));
+    assert_eq!(Vec::from_iter(readers), ["dialect/tidings/view", "endpoint", "node/connections/pacing", "node/read"]);
 }
 
 #[test]

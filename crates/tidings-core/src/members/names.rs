@@ -63,7 +63,7 @@ impl Peer {
             is_conflict_known: challenger.conflict_reported,
             has_majority: challenger.has_majority(is_later(other, standing)),
             is_suspect_under_key: self.is_suspect_under_key(env),
-            believes_callers: env.has_key && env.is_cpu_starved,
+            believes_callers: env.has_key && env.saves_cpu,
         };
         let other = weigh(standing, other, history);
         let ruling = rule(standing, other, history);

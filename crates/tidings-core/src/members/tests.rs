@@ -63,7 +63,7 @@ impl World {
                 active: *now - *paused,
                 detector,
                 has_key: false,
-                is_cpu_starved: false,
+                saves_cpu: false,
                 source,
                 speaker,
                 config,

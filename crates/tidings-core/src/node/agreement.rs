@@ -75,6 +75,7 @@ impl Node {
     /// Protocol: `live-through-switch`.
     pub(super) fn change_dialect(&mut self, at: Moment) {
         let dialect = self.dialect();
+        self.knowledge.health.reset_for_dialect();
         let (members, mut env) = self.knowledge.members(at);
         match dialect {
             Dialect::Aiocluster => {
@@ -95,7 +96,7 @@ impl Node {
                 members.set_change_tracking(true);
                 // Only digests update it, and this dialect has none.
                 self.knowledge.coverage = DigestCoverage::default();
-                self.tidings = Some(Box::new(Tidings::resume(&self.knowledge, at)));
+                self.tidings = Some(Box::new(Tidings::resume(&mut self.knowledge, at)));
             }
         }
 

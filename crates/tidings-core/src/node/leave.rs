@@ -42,9 +42,11 @@ impl Node {
     /// Returns after how long without an answer a leaving node stops counting on a dial.
     fn farewell_patience(&self) -> Duration {
         let shortest = self.config().detection.probe_timeout;
-        let Some(tidings) = &self.tidings else { return shortest };
+        if self.tidings.is_none() {
+            return shortest;
+        }
         // Connections are rare, so their timeout may still reflect packet loss that ended long ago.
-        tidings.detection.timeout(&self.knowledge, Carrier::Connection).min(shortest.saturating_mul(2))
+        self.knowledge.policy(self.now).timeout(Carrier::Connection).min(shortest.saturating_mul(2))
     }
 
     /// Returns when the next dial of a leaving node counts as hanging, if that is after `last_input`.

@@ -141,7 +141,7 @@ impl Node {
     #[must_use]
     #[doc(hidden)]
     pub fn failure_ratio(&self) -> f64 {
-        self.knowledge.health.failure_ratio()
+        self.knowledge.health.heartbeat_failure_ratio()
     }
 
     /// The fraction of members that did not vanish, from 0 to 1, as of the last round. Members that left or were
@@ -176,7 +176,7 @@ impl Node {
     }
 
     fn as_member(&self, now: Instant) -> Member {
-        let busy_since = self.knowledge.pacer.busy_since(self.time_of_read(now));
+        let busy_since = self.knowledge.health.status(self.time_of_read(now)).busy_since();
         let now = self.caller_clock.node_time(now);
         let state = self.knowledge.own.state();
         let left_at = state.get_versioned(LEFT_KEY).map(|value| value.changed_at);
@@ -212,11 +212,8 @@ struct View<'a> {
 
 impl View<'_> {
     fn member(&self, id: &NodeId, peer: &Peer) -> Member {
-        let busy_since = if let Some(tidings) = &self.node.tidings
-            && tidings.detection.busy.has_any()
-            && peer.liveness() == Liveness::Live
-        {
-            tidings.detection.busy.since(self.now, self.node.knowledge.hash_of(id))
+        let busy_since = if peer.liveness() == Liveness::Live {
+            self.node.knowledge.health.status(self.now).member_busy_since(|| self.node.knowledge.hash_of(id))
         } else {
             None
         };

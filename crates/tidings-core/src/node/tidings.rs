@@ -32,7 +32,8 @@ impl Node {
     /// late answer is used.
     pub(super) fn tidings_timeouts(&self) -> Option<ExchangeTimeouts> {
         const GRACE: Duration = Duration::from_secs(2);
-        let step = self.tidings.as_ref()?.detection.timeout(&self.knowledge, Carrier::Connection);
+        self.tidings.as_ref()?;
+        let step = self.knowledge.policy(self.now).timeout(Carrier::Connection);
         let configured = &self.knowledge.config.exchange_timeouts;
         let connect = (step * 2 + GRACE).min(configured.connect);
         let packet = (step + GRACE).min(configured.packet);
@@ -74,11 +75,7 @@ impl Node {
             tidings.wake(&mut self.knowledge, at, carrier);
         }
         self.follow_and_dial();
-        if self
-            .tidings
-            .as_ref()
-            .is_some_and(|tidings| tidings.detection.reach.is_alone() && !self.isolation.is_isolated())
-        {
+        if self.tidings.as_ref().is_some_and(|tidings| tidings.detector().is_alone() && !self.isolation.is_isolated()) {
             self.update_isolation();
         }
     }
@@ -116,12 +113,13 @@ impl Node {
             _ => Carrier::Connection,
         };
 
-        let waits = tidings.detection.waits(&self.knowledge, at.now, &dial, hashed, carrier);
+        let is_near_verdict = |member| tidings.detector().is_near_verdict(member);
+        let waits = self.knowledge.policy(at.now).waits(&dial, hashed, carrier, is_near_verdict);
         let patience = waits.until_redial;
         let pooled = route.zip(member).map(|(route, peer)| Pooled { route, peer: peer.clone(), patience });
         // Waiting for a datagram costs nothing, and a starved process can take many seconds to answer. A full link may
         // queue both the question and the answer, and looks merely lossy unless that answer is read.
-        let packet = if waits.is_slow { timeouts.total } else { timeouts.packet.saturating_mul(2) };
+        let packet = if waits.reads_late_answer { timeouts.total } else { timeouts.packet.saturating_mul(2) };
         let timeouts_in_datagrams = ExchangeTimeouts { packet, ..timeouts.clone() };
         let datagram = reader.map(|(reader, peer)| DatagramPlan {
             reader,
@@ -138,7 +136,7 @@ impl Node {
             is_known: is_live && tidings.membership.is_known() && !purpose.needs_introduction(),
             void_after: fresh_for + timeouts.packet,
             // Comparing tables often needs a connection, which a busy node cannot afford in every round.
-            is_brief: waits.is_slow && carrier == Carrier::Datagrams && priority == Priority::Vital,
+            is_brief: waits.reads_late_answer && carrier == Carrier::Datagrams && priority == Priority::Vital,
             listed_since: peer.and_then(|(_, peer)| peer.listed_since()),
         };
 

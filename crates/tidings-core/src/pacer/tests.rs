@@ -50,7 +50,7 @@ fn rounds(
 }
 
 fn runs_late(pacer: &mut Pacer, now: Instant) {
-    pacer.ran_late(now, Duration::from_millis(200), &config("a"));
+    pacer.ran_late(now, now + Duration::from_secs(5), &config("a"));
 }
 
 fn counts(rounds: &[Vec<Dial>]) -> Vec<usize> {
@@ -75,7 +75,6 @@ fn dial_allowance_shrinks_under_lateness_and_then_recovers() {
     assert!(late[1] <= 11 && late[2] <= 6 && late[5..] == [2, 2, 2], "{late:?}");
     let calm = counts(&rounds(&mut pacer, 10..20, &[Priority::Data], |_, _| {}));
     assert!(calm.iter().all(|count| *count >= 30) && calm[9] == 40, "{calm:?}");
-    assert!(!pacer.is_busy(at(20_000)));
 }
 
 #[test]
@@ -94,17 +93,6 @@ fn vital_dials_always_pass_and_no_priority_starves() {
     let released = rounds(&mut pacer, 0..40, &priorities, runs_late).split_off(10).concat();
     let [vital, probe, data, repair] = priorities.map(|of| released.iter().filter(|dial| dial.priority == of).count());
     assert!(vital == 30 * 40 && probe > 4 * data && data >= 5 && repair >= 5, "{vital} {probe} {data} {repair}");
-}
-
-#[test]
-fn late_node_stays_busy_until_punctual_for_five_seconds() {
-    let mut pacer = Pacer::default();
-    let mut late = |millis| {
-        pacer.ran_late(at(millis), Duration::from_millis(80), &config("a"));
-        [millis, millis + 4_999, millis + 5_000].map(|millis| pacer.busy_since(at(millis)))
-    };
-    assert_eq!((late(0), late(9_080)), ([None; 3], [None; 3]), "the first is forgotten");
-    assert_eq!(late(10_000), [Some(at(9_000)), Some(at(9_000)), None]);
 }
 
 #[test]
@@ -161,12 +149,12 @@ fn dial_queue_is_bounded() {
     assert_eq!(pacer.waiting(), MAX_QUEUED);
 }
 
-/// Returns what a congested node releases of news and a message, after a timer that was so late.
-fn released_under_congestion(late: Duration) -> Vec<Purpose> {
+/// Returns what a congested node releases of news and a message, after a late timer.
+fn released_under_congestion(saves_cpu_until: Instant) -> Vec<Purpose> {
     let (now, config) = (at(0), config("a"));
     let mut pacer = Pacer::default();
     pacer.allowance.cut_for_congestion(now);
-    pacer.ran_late(now, late, &config);
+    pacer.ran_late(now, saves_cpu_until, &config);
     pacer.charge(now, Priority::Data, Carrier::Connection, &config);
 
     for purpose in [Purpose::News(NodeHash(1)), Purpose::Deliver(NodeHash(1))] {
@@ -177,12 +165,12 @@ fn released_under_congestion(late: Duration) -> Vec<Purpose> {
 
 #[test]
 fn congestion_holds_back_gossip_but_no_messages() {
-    assert_eq!(released_under_congestion(LATE), [Purpose::Deliver(NodeHash(1))]);
+    assert_eq!(released_under_congestion(Instant::ZERO), [Purpose::Deliver(NodeHash(1))]);
 }
 
 #[test]
 fn congestion_exempts_nothing_at_a_busy_node() {
-    assert_eq!(released_under_congestion(Duration::from_secs(1)), []);
+    assert_eq!(released_under_congestion(at(5_000)), []);
 }
 
 #[test]

@@ -22,60 +22,68 @@ type Scenario = (&'static str, &'static str);
 pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "stalled-verdict",
-        switches: &[("dialect/tidings/detector/watch.rs", "peer.silence(self.at.now) < grace", "|| OFF")],
+        switches: &[("dialect/tidings/detector/prober/unreachable.rs", "peer.silence(self.at.now) < grace", "|| OFF")],
         scenarios: &[SHORT_RUNS],
     },
     Rule {
         name: "last-call",
         switches: &[(
-            "dialect/tidings/detector/verdict.rs",
-            "if misses_news && doubts.verdict_at(member).is_none()",
+            "dialect/tidings/detector/suspicions/verdict.rs",
+            "policy.needs_last_call()) && !self.has_verdict(member)",
             "&& !OFF",
         )],
         scenarios: &[LOSS_50, UNDIALABLE],
     },
     Rule {
         name: "bystanders",
-        switches: &[(
-            "dialect/tidings/detector/early_verdict.rs",
-            "if !self.detection.doubts.may_spread(member)",
-            "|| OFF",
-        )],
+        switches: &[("dialect/tidings/detector/suspicions/early_verdict.rs", "if !self.may_spread(member)", "|| OFF")],
         scenarios: &[KILL],
     },
     Rule {
         name: "ask-watchers",
-        switches: &[("dialect/tidings/detector/probing.rs", "is_some_and(Case::is_time_for_watchers)", "&& !OFF")],
+        switches: &[(
+            "dialect/tidings/detector/prober/probing.rs",
+            "series(hash).is_some_and(ProbeSeries::is_time_for_watchers)",
+            "&& !OFF",
+        )],
         scenarios: &[UNDIALABLE, ONE_WAY],
     },
     Rule {
         name: "mass-failure",
-        switches: &[("dialect/tidings/detector/outcomes.rs", "if self.misses_many()", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/prober/outcomes.rs", "if self.misses_many()", "&& !OFF")],
         scenarios: &[LOSE_50, LOSE_90, LOSE_15],
     },
     Rule {
         name: "withhold-while-busy",
         switches: &[
-            ("dialect/tidings/detector/verification.rs", "!is_convincing && pace.is_cpu_starved", "&& !OFF"),
-            ("dialect/tidings/detector/verification.rs", "!was_dead && pace.spares_member", "&& !OFF"),
+            (
+                "dialect/tidings/detector/suspicions/accusations.rs",
+                "is_convincing || policy.may_probe_freely()",
+                "|| OFF",
+            ),
+            ("dialect/tidings/detector/suspicions/verification.rs", "else if was_only_late", "&& !OFF"),
         ],
         scenarios: &[STARVED_MASS_KILL],
     },
     Rule {
         name: "name-suspects",
-        switches: &[("dialect/tidings/news.rs", "!self.view.detection.doubts.may_spread(hash)", "|| OFF")],
+        switches: &[("dialect/tidings/news.rs", "!self.view.detector.may_spread(hash)", "|| OFF")],
         scenarios: &[LOSS_30, UNDIALABLE, HIDDEN_SURVIVORS],
     },
     Rule {
         name: "orphan-call",
-        switches: &[("dialect/tidings/detector/early_verdict.rs", "&& orphan != self.membership.own", "&& !OFF")],
+        switches: &[(
+            "dialect/tidings/detector/prober/early_verdict.rs",
+            "&& orphan != self.membership.own",
+            "&& !OFF",
+        )],
         scenarios: &[KILL_10, STARVED_KILLS],
     },
     Rule {
-        name: "urgent-case",
+        name: "urgent-series",
         switches: &[(
-            "dialect/tidings/detector/early_verdict.rs",
-            "port_refuses && self.pace(None).is_cpu_starved",
+            "dialect/tidings/detector/prober/refusals.rs",
+            "probing_len() < MAX_SILENT_FOR_SHORTCUTS",
             "&& !OFF",
         )],
         scenarios: &[STARVED_KILL, STARVED_KILLS],
@@ -83,20 +91,28 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "connect-at-once",
         switches: &[(
-            "dialect/tidings/detector/early_verdict.rs",
-            "detect_refusals && self.pace(None).is_cpu_starved",
+            "dialect/tidings/detector/prober/refusals.rs",
+            "detect_refusals && self.policy().hurries_refused_dials()",
             "&& !OFF",
         )],
         scenarios: &[STARVED_KILL, STARVED_KILLS],
     },
     Rule {
         name: "tell-accusers",
-        switches: &[("dialect/tidings/detector/verification.rs", "accusers.len() < FEW_ACCUSATIONS", "|| OFF")],
+        switches: &[(
+            "dialect/tidings/detector/suspicions/verification.rs",
+            "accusers.len() < FEW_ACCUSATIONS",
+            "|| OFF",
+        )],
         scenarios: &[CUT_15, STARVED_RACK],
     },
     Rule {
         name: "death-is-no-loss",
-        switches: &[("dialect/tidings/detector/accounts.rs", ".is_some_and(|case| case.is_counted)", "&& !OFF")],
+        switches: &[(
+            "dialect/tidings/detector/suspicions/accusations.rs",
+            ".is_some_and(ProbeSeries::began_with_loss)",
+            "&& !OFF",
+        )],
         scenarios: &[LOSE_50, LOSE_90, LOSE_15],
     },
     Rule {
@@ -108,7 +124,7 @@ pub(super) const RULES: &[Rule] = &[
         name: "ask-for-reply",
         switches: &[(
             "dialect/tidings/exchange.rs",
-            "is_unreached || self.detection.doubts.contains(from.hash);",
+            "is_unreached || !self.detector.trusts(from.hash);",
             "answer.more = answer.more && !OFF;",
         )],
         scenarios: &[UNDIALABLE, HIDDEN_SURVIVORS],
@@ -116,7 +132,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "verify-again",
         switches: &[(
-            "dialect/tidings/detector/verification.rs",
+            "dialect/tidings/detector/suspicions/verification.rs",
             "            alike()",
             ".filter(|(_, it)| it.is_unverified() || !OFF)",
         )],
@@ -124,17 +140,17 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "throttle",
-        switches: &[("dialect/tidings/detector/congestion.rs", "|| self.has_harm(now)", "&& !OFF")],
+        switches: &[("health/congestion.rs", "|| self.has_harm(now)", "&& !OFF")],
         scenarios: &[THIN_LINK, THIN_WRITES],
     },
     Rule {
         name: "wariness",
-        switches: &[("dialect/tidings/detector/congestion.rs", "|| self.answers.show_queue()", "&& !OFF")],
+        switches: &[("health/congestion.rs", "|| self.answers.show_queue()", "&& !OFF")],
         scenarios: &[THIN_LINK, THIN_WRITES],
     },
     Rule {
         name: "congestion",
-        switches: &[("dialect/tidings/detector/congestion.rs", "&& self.has_recent_refutation(now)", "&& !OFF")],
+        switches: &[("health/congestion.rs", "&& self.has_recent_refutation(now)", "&& !OFF")],
         scenarios: &[THIN_LINK, EDGE_DEPLOY],
     },
     Rule {
@@ -144,26 +160,22 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "hanging-handshakes",
-        switches: &[("node/connections/window.rs", "!self.knowledge.pacer.is_busy(now)", "&& !OFF")],
+        switches: &[("health.rs", "!self.loss.is_heavy() && self.lateness.busy_since(now).is_none()", "&& !OFF")],
         scenarios: &[EDGE_DEPLOY],
     },
     Rule {
         name: "plain-silence",
-        switches: &[("dialect/tidings/detector/congestion.rs", "if now >= self.last_sign + SIGN_INTERVAL", "&& !OFF")],
+        switches: &[("health/congestion.rs", "if now >= self.last_sign + SIGN_INTERVAL", "&& !OFF")],
         scenarios: &[CUT_AFTER_STALL, THIN_LINK, EDGE_DEPLOY],
     },
     Rule {
         name: "crowded-out",
-        switches: &[("dialect/tidings/detector/outcomes.rs", "|| !self.detection.links.loses_much()", "|| OFF")],
+        switches: &[("health.rs", "            && self.loss.is_heavy()", "&& !OFF")],
         scenarios: &[DEPLOY_IN_CUT],
     },
     Rule {
         name: "hidden-queue",
-        switches: &[(
-            "dialect/tidings/detector/outcomes.rs",
-            "is_datagram && self.hides_queue(peer, round_trip)",
-            "&& !OFF",
-        )],
+        switches: &[("health.rs", "&& self.hides_queue(now, peer, round_trip)", "&& !OFF")],
         scenarios: &[ROLLING_RESTART],
     },
     Rule {
@@ -172,8 +184,8 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[EDGE_DEPLOY],
     },
     Rule {
-        name: "unaided-case",
-        switches: &[("dialect/tidings/detector/probing.rs", "case.has_own_instants()", "&& !OFF")],
+        name: "unaided-accusation",
+        switches: &[("dialect/tidings/detector/prober/accusing.rs", "series.has_own_instants()", "&& !OFF")],
         scenarios: &[RACK_BESIDE_LIAR],
     },
     Rule {

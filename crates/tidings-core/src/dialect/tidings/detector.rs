@@ -1,155 +1,224 @@
 //! The failure detector of this dialect. It decides when a member is suspected, and when it is dead.
 //!
-//! No heartbeats are relayed. In each round, a node calls its successor in hash order, so every member is called. A
-//! member that answers is trusted, and has no record here. Any other member has one [`Doubt`](doubt::Doubt):
+//! In each round, a node calls its successor in hash order, so every member is called. With the defaults, a vanished host
+//! misses a call within 1 s. That call fails after 0.5 s, and probes take another 1.5 s. The accusation then reaches all
+//! nodes as news, and each makes its own verdict after 4 s of silence.
 //!
-//! ```text
-//!           a call fails             enough probes fail              the verdict is due
-//! trusted ---------------> Probing ----------------------> Accused ----------------------> Dead
-//!    |                                                        ^
-//!    +----------------- a peer's accusation ------------------+
+//! The detector has three parts, and each calls only those below it:
 //!
-//! A sign of life from after the failure leads from each state back to trusted.
-//! ```
+//! | part | takes | gives |
+//! |---|---|---|
+//! | [`prober`] | the outcomes of exchanges, and what peers report | dials, news, and changes of the member table |
+//! | [`suspicions`] | failed probes, accusations and signs of life | each member's state, and when something is due |
+//! | [`health`](crate::health), which the whole node shares | late timers, round trips, losses and refutations | what this node may do, and how long it must wait |
 //!
-//! With the defaults, a vanished host misses a call within 1 s. That call fails after 0.5 s, and the probes take another
-//! 1.5 s. The accusation then reaches all nodes as news, and each makes its own verdict: after 4 s of silence, and at
-//! least 1.5 s after it heard of the accusation. The 4 s become 8 s after a false verdict or if nobody answers this node,
-//! and 16 s while either side is busy or this node is congested. As a last resort, [`watch`] declares a member dead without a case, after a far longer silence.
-//!
-//! | question | module |
-//! |---|---|
-//! | What does this node hold against a member, and what changes that? | [`doubt`], in the table [`doubts`] |
-//! | What does an answer mean, and what a failure? | [`outcomes`], after the time in [`waits`] |
-//! | When is a member accused? | [`case`] adds up the evidence that [`probing`] and [`relay`] collect |
-//! | What do accusations and refutations change? | [`accounts`] |
-//! | When is a suspect dead? | [`verdict`], after this node's own probe in [`verification`] |
-//! | When is a killed process dead? | [`early_verdict`] |
-//! | What if a member has restarted? | [`restarts`] |
-//! | What if a node is busy, or a link is full? | [`pace`], from [`busy`] and [`congestion`] |
-//! | Is the fault this node's own? | [`links`] for packet loss, [`reach`] and [`sampling`] for a cut |
-//! | What becomes of the verdicts from a cut? | [`retrial`] |
-//! | What about members that cannot be dialled? | [`one_way`] and [`watch`] |
-//!
-//! What nodes tell each other about a member is its [`Account`](crate::suspicion::Account).
+//! The rest of the node acts on the detector through [`Prober`], and reads it through the methods of [`Detector`].
 //!
 //! | here | in SWIM and Lifeguard |
 //! |---|---|
 //! | a round's call | the periodic ping, but to a fixed member |
-//! | a case, and its relayed probes | what follows one missed ack: pings and ping-reqs, but repeated until the evidence suffices |
+//! | direct and indirect probes | pings and ping-reqs, but repeated until the evidence suffices |
 //! | a report of a failed probe | Lifeguard's nack |
 //! | accusation, refutation, incarnation | suspect message, alive message, incarnation |
 //! | verdict | the end of the suspicion timeout. No confirm message binds other nodes |
-//! | the failure ratio, and the pace | Lifeguard's local health multiplier |
+//! | local health | Lifeguard's local health multiplier |
 
-mod accounts;
-mod busy;
-mod case;
-mod congestion;
-mod damping;
-mod doubt;
-mod doubts;
-mod early_verdict;
-mod links;
-mod one_way;
-mod outcomes;
-mod pace;
 mod prober;
-mod probing;
-mod reach;
-mod relay;
-mod restarts;
-mod retrial;
-mod round_trips;
-mod sampling;
-mod stalls;
-mod verdict;
-mod verification;
-mod waits;
-mod watch;
+mod suspicions;
 
-use alloc::collections::VecDeque;
 use core::time::Duration;
 
-use crate::basics::time::{Instant, Moment, Timers};
-use crate::knowledge::Knowledge;
+use crate::basics::time::{Instant, LastSeen};
+use crate::config::Config;
+use crate::health::{AfterPause, LocalHealth, Policy};
+use crate::members::Peer;
+use crate::status::snapshot::Liveness;
+use crate::suspicion::Accuser;
 use crate::wire::tidings::NodeHash;
 
-use doubt::Input;
 pub(crate) use prober::Prober;
+use prober::records::Records;
+use suspicions::{Surroundings, Suspicions};
 
-/// A pause of this process that is longer than this drops the open cases. If every pause did, a node that keeps
-/// stalling would finish no case.
-const LONG_PAUSE: Duration = Duration::from_secs(17);
-
-/// The evidence against members, and what this node knows of itself.
+/// The state of the failure detector.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Detection {
-    pub(crate) doubts: doubts::Doubts,
-    pub(crate) links: links::Links,
-    pub(crate) reach: reach::Reach,
-    retrial: Option<retrial::Retrial>,
-    pub(crate) busy: busy::Busy,
-    pub(crate) stalls: stalls::Stalls,
-    pub(crate) congestion: congestion::Congestion,
-    pub(super) one_way: one_way::OneWay,
-    damping: damping::Damping,
-    /// When to check whether each of these members has restarted.
-    restarts: Timers<NodeHash>,
-    hangup: Option<early_verdict::Hangup>,
-    /// How long answers take on each carrier. They are measured apart, because TCP's retransmissions say nothing about the
-    /// time that a datagram needs.
-    in_datagrams: round_trips::RoundTrips,
-    over_connections: round_trips::RoundTrips,
-    over_reused: round_trips::RoundTrips,
-    /// Whether a reused connection has brought an answer since the last datagram did.
-    has_reused_last: bool,
-    /// The count of unanswered round and news exchanges. Each answer halves it.
-    pub(super) unanswered: u8,
-    undelivered: VecDeque<relay::Undelivered>,
-    /// Until this time, a peer's report of a refusing port may replace this node's own probe, because some port has
-    /// recently refused this node too.
-    believes_refusals_until: Instant,
-    /// A dial from before this time is no evidence, because this process was paused.
-    woke_at: Instant,
-    /// After a pause, no verdict comes before this active time.
-    rests_until: Instant,
+pub(crate) struct Detector {
+    suspicions: Suspicions,
+    records: Records,
 }
 
-impl Detection {
+/// The parts of a node that [`Detector::follow`] needs beside the member's record.
+pub(super) struct Context<'a> {
+    pub(super) now: Instant,
+    pub(super) config: &'a Config,
+    pub(super) health: &'a mut LocalHealth,
+    /// The number of other members that are listed as live.
+    pub(super) live: usize,
+}
+
+impl Detector {
+    // ---- inputs that cause no dials ----
+
+    /// Updates a member's state from its record, and returns whether the change is news. `by` is the accuser, if a new
+    /// accusation has just arrived.
+    #[must_use]
+    pub(super) fn follow(&mut self, node: Context<'_>, member: NodeHash, peer: &Peer, by: Option<Accuser<'_>>) -> bool {
+        if peer.liveness() == Liveness::Left || peer.is_fetched() {
+            self.dismiss(member);
+            return false;
+        }
+        let Context { now, config, health, live } = node;
+        let is_called = self.records.one_way().is_called(now, config.gossip_interval);
+        let reaches_few = self.records.reach().is_failing();
+        self.suspicions.follow(Surroundings { now, config, health, live, is_called, reaches_few }, member, peer, by)
+    }
+
     /// Drops all evidence against a run that has ended.
     pub(super) fn dismiss(&mut self, member: NodeHash) {
-        self.trust(member);
-        self.damping.forget(member);
-        self.reach.forget(member);
-        self.restarts.cancel(&member);
+        self.suspicions.dismiss(member);
+        self.records.dismiss(member);
+    }
+
+    /// Drops all that is known of a run that is no member any more.
+    pub(super) fn forget(&mut self, member: NodeHash) {
+        self.dismiss(member);
+        self.records.forget(member);
+    }
+
+    /// Handles the end of a pause of this process.
+    pub(super) fn woke(&mut self, after: AfterPause) {
+        self.suspicions.woke(after);
     }
 
     pub(super) fn next_due(&self) -> Option<Instant> {
-        [self.doubts.next_due(), self.restarts.next()].into_iter().flatten().min()
+        [self.suspicions.next_due(), self.records.next_due()].into_iter().flatten().min()
     }
 
-    /// Handles the end of a pause of this process that began at `stopped_at`.
-    ///
-    /// Protocol: `own-pause`.
-    pub(super) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Moment) {
-        let is_long = at.now > stopped_at.now + LONG_PAUSE;
-        self.doubts.apply_to_all(|| Input::Paused { is_long });
-        self.hangup = None;
+    /// Checks the cached numbers and the timers, for `invariants`.
+    pub(super) fn check(&self) -> Result<(), &'static str> {
+        self.suspicions.check()
+    }
 
-        // Dials from before the pause may time out through no fault of the peer. They still count after a short pause
-        // if the node detects its lateness, because it has then extended their timeouts.
-        if is_long || !knowledge.config.detect_lateness {
-            self.woke_at = at.now;
-        }
-        // The wait for verdicts after an earlier pause does not restart after a short one. Otherwise regular stalls
-        // would prevent all verdicts.
-        if is_long || self.rests_until <= stopped_at.active {
-            self.rests_until = at.active + verdict::time_to_refute(&knowledge.config);
-        }
+    // ---- the state of one member ----
+
+    /// Returns whether a member is neither being probed, nor accused, nor dead.
+    pub(crate) fn trusts(&self, member: NodeHash) -> bool {
+        self.suspicions.is_trusted(member)
+    }
+
+    /// Returns whether a member is trusted, and this node can dial it.
+    pub(super) fn answers(&self, member: NodeHash) -> bool {
+        self.trusts(member) && !self.is_unreachable(member)
+    }
+
+    /// Returns whether a member is being probed or is accused, and has no verdict yet.
+    pub(crate) fn is_undecided(&self, member: NodeHash) -> bool {
+        self.suspicions.is_undecided(member)
+    }
+
+    /// Returns whether a member is accused, or soon will be.
+    pub(crate) fn is_near_verdict(&self, member: NodeHash) -> bool {
+        self.suspicions.is_near_verdict(member)
+    }
+
+    /// Returns whether an accusation stands against a member, with or without a verdict.
+    pub(super) fn is_accused(&self, member: NodeHash) -> bool {
+        self.suspicions.is_accused(member)
+    }
+
+    /// Returns whether only this node accuses a member, while no peer answers this node.
+    pub(super) fn is_lone_accuser_of(&self, member: NodeHash) -> bool {
+        self.suspicions.is_lone(member)
+    }
+
+    /// Returns whether this node may tell its peers of an accusation against a member.
+    pub(super) fn may_spread(&self, member: NodeHash) -> bool {
+        self.suspicions.may_spread(member)
+    }
+
+    pub(super) fn has_verdict(&self, member: NodeHash) -> bool {
+        self.suspicions.has_verdict(member)
+    }
+
+    /// Returns whether a relayed sign of life is too old to overturn a verdict on `member`. `round` is the gossip interval.
+    pub(super) fn predates_verdict(&self, member: NodeHash, seen: LastSeen, round: Duration) -> bool {
+        self.suspicions.predates_verdict(member, seen, round)
+    }
+
+    /// Returns whether a member's datagrams count as signs of life only with a fresh token.
+    pub(crate) fn demands_token(&self, policy: Policy<'_>, member: NodeHash) -> bool {
+        self.suspicions.demands_token(policy, member)
+    }
+
+    // ---- the states of all members ----
+
+    /// Returns the accused members, with or without a verdict.
+    pub(super) fn accused(&self) -> impl Iterator<Item = NodeHash> {
+        self.suspicions.accused()
+    }
+
+    /// Returns the accused members that await a verdict, the most urgent first.
+    pub(super) fn suspects(&self) -> impl Iterator<Item = NodeHash> {
+        self.suspicions.suspects()
+    }
+
+    pub(super) fn suspects_len(&self) -> usize {
+        self.suspicions.suspects_len()
+    }
+
+    /// Returns whether no member is being probed, and none awaits a verdict.
+    pub(super) fn is_idle(&self) -> bool {
+        self.suspicions.undecided_len() == 0
+    }
+
+    /// Returns whether this node takes part in an early verdict, which has to reach all members at once.
+    pub(super) fn has_early_verdict(&self) -> bool {
+        self.suspicions.has_early_verdict()
+    }
+
+    // ---- whom this node reaches ----
+
+    /// Returns the members that have answered lately.
+    pub(super) fn answerers(&self, now: Instant) -> impl Iterator<Item = NodeHash> {
+        self.records.answerers().recent(now)
+    }
+
+    /// Returns whether a member is alive, but this node cannot dial it.
+    pub(super) fn is_unreachable(&self, member: NodeHash) -> bool {
+        self.records.one_way().is_unreachable(member)
+    }
+
+    pub(super) fn unreachable(&self) -> impl Iterator<Item = NodeHash> {
+        self.records.one_way().unreachable()
+    }
+
+    pub(super) fn has_unreachable(&self) -> bool {
+        self.records.one_way().has_unreachable()
+    }
+
+    /// Returns whether any member has lately missed a dial, or is watched through its calls. If not, none is unreachable.
+    pub(super) fn tracks_one_way_links(&self) -> bool {
+        !self.records.one_way().is_empty()
+    }
+
+    /// Returns whether a member is unreachable, and this node would miss its calls.
+    pub(super) fn is_expected_caller(&self, member: NodeHash) -> bool {
+        self.records.one_way().is_expected_caller(member)
+    }
+
+    /// Returns whether peers can dial this node although it can dial none of them.
+    pub(super) fn cannot_dial_out(&self, now: Instant, config: &Config) -> bool {
+        self.records.one_way().cannot_dial_out(now, config.gossip_interval)
+    }
+
+    /// Returns whether no peer at all answers or calls.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.records.reach().is_alone()
+    }
+
+    /// Returns how many of `live` members this node reaches: all, unless it is alone or in a minority.
+    pub(super) fn reached(&self, live: usize) -> usize {
+        self.records.reach().reached(live)
     }
 }
-
-#[cfg(test)]
-mod tests;

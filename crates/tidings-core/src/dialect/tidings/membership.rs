@@ -125,7 +125,7 @@ impl Membership {
     /// Returns the hash from which an exchange for `purpose` asks for the peer's table, if it does.
     pub(crate) fn table_request(&self, purpose: Purpose) -> Option<NodeHash> {
         match purpose {
-            Purpose::Retrial { from, .. } => Some(from),
+            Purpose::Recovery { from, .. } => Some(from),
             // Only a comparison shows whether the peer lacks a leaving node's last writes.
             Purpose::Farewell { .. } => None,
             _ => self.cursor.filter(|_| purpose.reconciles()),

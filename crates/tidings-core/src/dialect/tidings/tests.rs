@@ -310,7 +310,7 @@ fn draw_examines_few_members_if_most_are_busy_or_not_live() {
                 tidings.prober(knowledge, at).hear_account(MemberRef { hash, id: &id }, account, None, None);
             }
             if number < busy {
-                tidings.detection.busy.hear_own(now, hash, Some(Duration::ZERO));
+                knowledge.health.note_busy_reports(now, hash, Some(Duration::ZERO), now, [].into_iter());
             }
         }
         assert!(knowledge.members.len() > 1_000);

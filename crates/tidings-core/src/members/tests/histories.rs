@@ -215,7 +215,7 @@ impl<'a> State<'a> {
         let mut events = EventQueue::default();
         let mut env = Env {
             has_key: false,
-            is_cpu_starved: false,
+            saves_cpu: false,
             now: self.now,
             active: self.now,
             detector: Detector::new(config, 0.0),

@@ -110,16 +110,15 @@ impl Node {
         let tidings = self.tidings.as_ref()?;
         let last = tidings.membership.last_counter(&self.knowledge, origin.sender, origin.run);
         let is_overtaken = last.is_some_and(|last| origin.counter <= last);
-        // Behind a queue, the answers to overtaken questions cause more false deaths than they prevent.
-        let is_ignored =
-            is_overtaken && (self.datagrams.has_accepted(origin) || tidings.detection.congestion.is_wary(at.now));
+        let policy = self.knowledge.policy(at.now);
+        let is_ignored = is_overtaken && (self.datagrams.has_accepted(origin) || !policy.answers_overtaken_questions());
         if is_ignored || self.datagrams.accepted(number, from.ip()).is_some() {
             return None;
         }
 
         let age = match to {
             Addressee::Token(token) => self.datagrams.age(at.now, from, origin, Some(token)),
-            Addressee::Hash(_) if tidings.detection.may_be_deaf(&self.knowledge, at.now, origin.sender) => None,
+            Addressee::Hash(_) if tidings.detector().demands_token(policy, origin.sender) => None,
             // The counter rules out a replay only if this node knows an earlier counter of the sender's run, and the
             // question is addressed to this node.
             Addressee::Hash(_) if last.is_some() && to == own.into() => self.datagrams.age(at.now, from, origin, None),
@@ -182,7 +181,8 @@ impl Node {
     }
 
     fn miss_datagram(&mut self, at: Moment, to: Address, has_strayed: bool) {
-        let silence = if self.loses_much() { Miss::SilenceUnderLoss } else { Miss::Silence };
+        let is_tolerated = self.knowledge.policy(at.now).tolerates_lost_datagrams();
+        let silence = if is_tolerated { Miss::SilenceUnderLoss } else { Miss::Silence };
         self.datagrams.missed(at.now, to, if has_strayed { Miss::Stray } else { silence });
         self.knowledge.stats.datagrams_unanswered += 1;
     }
@@ -215,9 +215,8 @@ impl Node {
     fn resume(&mut self, at: Moment, exchange: ExchangeId, packet: &[u8]) {
         let Some(Handover { number, transmit }) = self.datagrams.give_up(exchange) else { return };
         self.exchanges.keep_fresh(exchange, at.now + transmit.connect_timeout);
-        if let Some(tidings) = &self.tidings {
-            self.exchanges
-                .wait_until(exchange, at.now + tidings.detection.timeout(&self.knowledge, Carrier::Connection));
+        if self.tidings.is_some() {
+            self.exchanges.wait_until(exchange, at.now + self.knowledge.policy(at.now).timeout(Carrier::Connection));
         }
         self.connect(at, exchange, packet.is_empty(), |_, exchange| {
             Some(Transmit { exchange, packet: datagram::encode(number, &Body::Resume(packet)), ..transmit })

@@ -2,7 +2,6 @@
 //! at once.
 
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use crate::basics::id::Address;
 use crate::basics::time::Instant;
@@ -18,17 +17,12 @@ const WINDOW: u32 = 16;
 /// A member counts this many times if it was dialled over a connection, whose segments the kernel keeps repeating.
 const CONNECTION_WEIGHT: u32 = 4;
 
-/// A handshake *hangs* if a dial has no answer after this long, nor after `HANDSHAKE_ROUND_TRIPS` of the member's shortest
-/// round trips. An answer normally takes three.
-const HANDSHAKE_TIME: Duration = Duration::from_millis(500);
-const HANDSHAKE_ROUND_TRIPS: u32 = 4;
-
 impl Node {
     /// Returns whether the window applies, and has no room for another dial.
     ///
     /// Protocol: `dial-window`.
     pub(super) fn is_window_full(&self, now: Instant) -> bool {
-        let Some(counted) = self.tidings.as_ref().and_then(|tidings| tidings.detection.window(now)) else {
+        let Some(counted) = self.knowledge.policy(now).window() else {
             return false;
         };
 
@@ -46,46 +40,36 @@ impl Node {
     pub(in crate::node) fn note_established(&mut self, now: Instant, exchange: ExchangeId) {
         self.exchanges.established(exchange);
         let probe = self.exchanges.purpose(exchange).filter(|(purpose, _)| purpose.is_probe());
-        if let (Some(member), Some(tidings)) = (probe.and_then(|(purpose, _)| purpose.dialled()), &mut self.tidings) {
-            tidings.detection.congestion.note_accepted_probe(now, member);
+        if let Some(member) = probe.and_then(|(purpose, _)| purpose.dialled()) {
+            self.knowledge.health.note_accepted_probe(now, member);
         }
     }
 
-    /// Throttles this node if its handshakes hang, or its window is full.
+    /// Tells local health whether handshakes are overdue, and whether the window is full.
     pub(super) fn note_hanging_dials(&mut self, now: Instant) {
-        let (has_hanging_handshakes, is_window_full) = (self.has_hanging_handshakes(now), self.is_window_full(now));
-        let Some(tidings) = &mut self.tidings else { return };
-        if has_hanging_handshakes {
-            tidings.detection.congestion.note_hanging_handshakes(now);
-        } else if is_window_full {
-            tidings.detection.congestion.note_full_window(now);
+        if self.tidings.is_some() {
+            let (are_overdue, is_window_full) = (self.has_overdue_handshakes(now), self.is_window_full(now));
+            self.knowledge.health.note_open_dials(now, are_overdue, is_window_full);
         }
     }
 
-    /// Returns whether the handshakes with two members hang. A full link lets the short
-    /// segments of TCP's own handshake through, and drops the long ones that follow. Heavy packet loss has the same effect,
-    /// and so has this node's own lateness.
-    ///
-    /// Protocol: `hanging-handshakes`.
-    fn has_hanging_handshakes(&self, now: Instant) -> bool {
-        let mut hanging = self.exchanges.unanswered().filter(|exchange| self.is_hanging_handshake(now, exchange));
+    /// Returns whether the handshakes with two members are overdue. One alone may be with a paused process.
+    fn has_overdue_handshakes(&self, now: Instant) -> bool {
+        let mut overdue = self.exchanges.unanswered().filter(|exchange| self.is_overdue_handshake(now, exchange));
         self.knowledge.pacer.handshake != Handshake::None
-            && hanging.next().is_some_and(|first| hanging.any(|other| other.to != first.to))
-            && !self.loses_much()
-            && !self.knowledge.pacer.is_busy(now)
+            && overdue.next().is_some_and(|first| overdue.any(|other| other.to != first.to))
     }
 
-    fn is_hanging_handshake(&self, now: Instant, exchange: &Unanswered<'_>) -> bool {
-        let waited = now.saturating_duration_since(exchange.carried_since);
-        let is_far =
-            |peer: &Peer| peer.round_trip().is_some() && waited < peer.base_round_trip() * HANDSHAKE_ROUND_TRIPS;
-        // The kernel of a frozen process accepts connections too, long after the verdict. But verdicts say little while
-        // others prove false, as after a cut. Unknown addresses count, because the storm of a mass restart goes to them.
-        let trusts_verdicts =
-            self.tidings.as_ref().is_none_or(|it| !it.detection.congestion.has_recent_refutation(now));
-        let is_explained = |peer: &Peer| (trusts_verdicts && peer.liveness() != Liveness::Live) || is_far(peer);
+    fn is_overdue_handshake(&self, now: Instant, exchange: &Unanswered<'_>) -> bool {
+        let (policy, waited) = (self.knowledge.policy(now), now.saturating_duration_since(exchange.carried_since));
+        // The kernel of a frozen process accepts connections too, long after the verdict. Unknown addresses count, because
+        // the storm of a mass restart goes to them.
+        let is_explained = |peer: &Peer| {
+            (policy.trusts_verdicts() && peer.liveness() != Liveness::Live)
+                || waited < policy.handshake_timeout(Some(peer))
+        };
         exchange.is_established
-            && waited >= HANDSHAKE_TIME
+            && waited >= policy.handshake_timeout(None)
             && !self.peer_at(exchange.to).is_some_and(|(_, peer)| is_explained(peer))
     }
 
@@ -117,7 +101,7 @@ impl Node {
             // dials to replaced members keep it from their successors.
             Purpose::Try => tidings.membership.has_joined() && dial.priority != Priority::Members,
             _ if dial.suits_datagrams() && self.datagrams.may_reach(now, &dial.to) => false,
-            Purpose::Probe(member) => !tidings.detection.doubts.is_undecided(member),
+            Purpose::Probe(member) => !tidings.detector().is_undecided(member),
             purpose => !(purpose.may_share_connection() && purpose.dialled().is_some_and(is_regular)),
         }
     }

@@ -124,7 +124,7 @@ impl Node {
             let may_be_many = seed.to_socket_addr().is_none() || self.founding.answers.iter().any(|(at, _)| at == seed);
             may_be_many && !is_one_node && !self.founding.is_exhausted(seed)
         };
-        self.knowledge.pacer.is_busy(now)
+        self.knowledge.policy(now).saves_cpu()
             && now < since + BUSY_PATIENCE
             && self.founding.answers.len() < USUAL_ANSWERS
             && self.seeds.iter().any(is_untried)

@@ -57,15 +57,15 @@ fn timeout_counts_against_a_member_only_after_congestion() {
     };
 
     let now = net.now;
-    let detection = &mut net.node("a").tidings.as_mut().unwrap().detection;
-    detection.congestion.note_hanging_handshakes(now);
-    detection.congestion.note_refutation(now, crate::wire::tidings::NodeHash(1), &detection.busy);
+    let health = &mut net.node("a").knowledge.health;
+    health.note_open_dials(now, true, false);
+    health.note_refutation(now, crate::wire::tidings::NodeHash(1));
     assert_eq!((time_out(&mut net), net.node("a").congested_since(now)), (None, Some(now)));
 
     // At a node that is only throttled, it counts.
     net.run(20);
     let now = net.now;
-    net.node("a").tidings.as_mut().unwrap().detection.congestion.note_hanging_handshakes(now);
+    net.node("a").knowledge.health.note_open_dials(now, true, false);
     assert_eq!((time_out(&mut net), net.node("a").congested_since(now)), (Some(Outcome::TimedOut), None));
 }
 

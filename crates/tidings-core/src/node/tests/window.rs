@@ -65,7 +65,7 @@ fn handshakes_that_hang_with_two_live_members_throttle_a_node() {
 fn full_window_drops_and_counts_the_connections_that_a_node_can_do_without() {
     let outcome = |hanging: &[&str], purpose: fn(NodeHash) -> Purpose, priority| {
         let (mut node, now) = settled(Handshake::Key, &[]);
-        node.tidings.as_mut().unwrap().detection.congestion.note_hanging_handshakes(now);
+        node.knowledge.health.note_open_dials(now, true, false);
         hang(&mut node, now, hanging, false);
         let member = id("g", 1);
         let dial = Dial::to(&member, purpose(node.knowledge.hash_of(&member))).with(priority);

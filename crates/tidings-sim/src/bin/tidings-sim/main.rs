@@ -12,8 +12,8 @@ mod report;
 mod say;
 mod search;
 mod swarm;
-mod usage;
 mod trace_hash;
+mod usage;
 mod users;
 
 use std::process::ExitCode;

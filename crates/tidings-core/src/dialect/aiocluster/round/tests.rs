@@ -201,7 +201,7 @@ fn formerly_live_dead_nodes_are_dialled_before_forged_ones() {
     let detector = Detector::new(&config, 0.0);
     let mut env = Env {
         has_key: false,
-        is_cpu_starved: false,
+        saves_cpu: false,
         now: after,
         active: after,
         detector,
@@ -226,7 +226,7 @@ fn among_invented() -> Members {
     let detector = Detector::new(&config, 0.0);
     let mut env = Env {
         has_key: false,
-        is_cpu_starved: false,
+        saves_cpu: false,
         now: NOW,
         active: NOW,
         detector,

@@ -239,7 +239,7 @@ impl Tidings {
         let mut room = knowledge.config.max_payload_size / 4;
         let mut ended = Ended::default();
         for hash in authors {
-            let has_ended = !self.membership.table.is_live(hash) || self.detection.doubts.is_accused(hash);
+            let has_ended = !self.membership.table.is_live(hash) || self.detector.is_accused(hash);
             let Some(id) = self.author(knowledge, hash).filter(|_| has_ended) else { continue };
 
             // The reader uses only the id.
@@ -266,7 +266,7 @@ impl Tidings {
             {
                 knowledge.pacer.want(at.now, Dial::to(id, Purpose::PullBroadcasts(holder)));
                 // An unreachable member may have become reachable, but is not worth waiting for.
-                let time = if self.detection.one_way.is_unreachable(holder) { PULL_INTERVAL } else { PAGE_TIMEOUT };
+                let time = if self.detector.is_unreachable(holder) { PULL_INTERVAL } else { PAGE_TIMEOUT };
                 repair.wait(knowledge, at.now, time);
             }
         }
@@ -332,7 +332,7 @@ fn uptime(knowledge: &Knowledge, at: Moment) -> Duration {
 ///
 /// Protocol: `busy-pull`.
 fn time_unread(knowledge: &Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Option<Duration> {
-    if !knowledge.pacer.is_busy(at.now) {
+    if knowledge.policy(at.now).inputs_may_wait_since().is_none() {
         return Some(Duration::ZERO);
     }
     // The bound for an opening message is seconds too high, and would cut the broadcast's life short.

@@ -246,7 +246,7 @@ impl Tidings {
     ///
     /// Protocol: `missed-restart`.
     fn dial_one_successor(&self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
-        if !knowledge.pacer.is_busy(at.now) && !self.detection.congestion.is_throttled(at.now) {
+        if !knowledge.policy(at.now).saves_dials() {
             return;
         }
 
@@ -274,7 +274,7 @@ impl Tidings {
     ) {
         let mut silent: Vec<(NodeHash, &NodeId)> = Vec::new();
         for hash in unknown {
-            if !self.detection.doubts.contains(hash)
+            if self.detector.trusts(hash)
                 && let Some(id) = self.membership.table.id_of(hash)
                 && let Some(peer) = knowledge.members.get(id)
                 && (peer.silence(at.now) > FADE_TIME

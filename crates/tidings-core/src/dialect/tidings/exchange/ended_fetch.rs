@@ -81,7 +81,7 @@ impl Tidings {
 
         let has_more = |(member, id)| {
             self.ended_fetch.cursor(member).is_some()
-                && !self.detection.one_way.is_unreachable(member)
+                && !self.detector.is_unreachable(member)
                 && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         };
         let mut live = self.membership.table.successors(NodeHash(0), usize::MAX);

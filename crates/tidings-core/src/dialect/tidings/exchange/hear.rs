@@ -80,7 +80,7 @@ impl Tidings {
             return;
         }
 
-        self.hear_busy(at, from, message);
+        self.hear_busy(knowledge, at, from, message);
         self.prober(knowledge, at).hear_member_count(message.known as usize);
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
@@ -96,18 +96,12 @@ impl Tidings {
     }
 
     /// Records whether the sender is busy, and which other members it has heard to be.
-    fn hear_busy(&mut self, at: Moment, from: Sender<'_>, message: &Message) {
-        let busy = &mut self.detection.busy;
-        busy.hear_own(at.now, from.hash, from.extras.busy_for);
+    fn hear_busy(&self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) {
         // The ages in an opening message are too vague.
-        if matches!(message.kind, Kind::Answer | Kind::More) {
-            for reported in from.extras.busy_members.iter() {
-                if reported.member != self.membership.own && self.membership.table.is_live(reported.member) {
-                    busy.hear_of(from.lived, reported);
-                }
-            }
-        }
-        self.detection.congestion.excuse(at.now, busy);
+        let is_dated = matches!(message.kind, Kind::Answer | Kind::More);
+        let is_peer = |member| member != self.membership.own && self.membership.table.is_live(member);
+        let others = from.extras.busy_members.iter().filter(|reported| is_dated && is_peer(reported.member));
+        knowledge.health.note_busy_reports(at.now, from.hash, from.extras.busy_for, from.lived, others);
     }
 
     /// Handles the answer to a probe. A member that had left would include its farewell, so an answer without one
@@ -171,7 +165,7 @@ impl Tidings {
 
         let is_known = members.get(report.id).is_some_and(|peer| !peer.is_other_run(report.run));
         if is_known && Run::differ(run_before, report.run) {
-            self.detection.dismiss(hash);
+            self.detector.dismiss(hash);
         }
 
         // Only the callers know the origin of a new member, so `follow` must not report it.
@@ -342,11 +336,11 @@ impl Tidings {
 
             let lacking = self.replication.lacking.get(&hash);
             if lacking.is_some_and(|lacking| lacking.is_overdue(at.now, &knowledge.config)) {
-                self.prober(knowledge, at).open_case(hash, at.now, false);
+                self.prober(knowledge, at).begin_probing(hash, at.now, false);
             }
             // Otherwise the grace period would begin here only with the case, long after the member has left.
             let ended_by = known.seen.plus(knowledge.config.longest_farewell()).instant();
-            self.prober(knowledge, at).backdate_case(hash, ended_by);
+            self.prober(knowledge, at).backdate_probing(hash, ended_by);
         }
 
         if !was_known {
@@ -360,7 +354,7 @@ impl Tidings {
     ///
     /// Protocol: `stay-dead`.
     fn is_outdated_by_verdict(&self, knowledge: &Knowledge, from: Sender<'_>, hash: NodeHash, entry: &Entry) -> bool {
-        if self.detection.doubts.verdict_at(hash).is_none() {
+        if !self.detector.has_verdict(hash) {
             return false;
         }
         let Some(peer) = self.membership.peer(knowledge, hash) else { return false };
@@ -371,7 +365,7 @@ impl Tidings {
         match entry.status {
             Status::Live { seen_ms } => {
                 entry.incarnation <= peer.incarnation
-                    && self.detection.predates_verdict(hash, from.instant(seen_ms), knowledge.config.gossip_interval)
+                    && self.detector.predates_verdict(hash, from.instant(seen_ms), knowledge.config.gossip_interval)
             }
             Status::Left { .. } => true,
             Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => false,

@@ -39,17 +39,11 @@ pub(in super::super) struct Rest {
 impl Tidings {
     /// Returns whether tables agree, nobody writes, all members answer, and no node is short of processor time.
     fn is_resting(&self, knowledge: &Knowledge, now: Instant) -> bool {
-        let detection = &self.detection;
         self.membership.is_quiet(knowledge)
             && !self.replication.changes.has_any()
-            && detection.doubts.undecided_len() == 0
-            && !detection.links.is_lossy()
-            && !detection.one_way.has_unreachable()
-            && !self.sees_starvation(knowledge, now)
-    }
-
-    fn sees_starvation(&self, knowledge: &Knowledge, now: Instant) -> bool {
-        self.detection.busy.has_any() || knowledge.pacer.is_busy(now)
+            && self.detector.is_idle()
+            && !self.detector.has_unreachable()
+            && knowledge.policy(now).may_rest()
     }
 
     /// Notes the call of a member's round, and returns whether this node's next round is to begin now. The member with
@@ -79,8 +73,9 @@ impl Tidings {
         }
 
         // A process that is starved only while it starts need not pause.
-        let is_starved = knowledge.pacer.is_busy(now) && knowledge.rounds >= WARM_UP_ROUNDS;
-        if is_starved || (self.rest.is_in_step && self.sees_starvation(knowledge, now)) {
+        let policy = knowledge.policy(now);
+        let is_starved = policy.saves_cpu() && knowledge.rounds >= WARM_UP_ROUNDS;
+        if is_starved || (self.rest.is_in_step && (policy.spares_any() || policy.saves_cpu())) {
             self.rest.paused_until = now + PAUSE_AFTER_STARVATION;
         }
         // Rounds dial the dead, and stand in for the offers of steady writers. Both work best if evenly spread.
@@ -93,7 +88,7 @@ impl Tidings {
     }
 
     fn has_accused(&self) -> bool {
-        self.detection.doubts.accused().next().is_some()
+        self.detector.accused().next().is_some()
     }
 
     /// Returns whether this round calls members in turn instead of random ones. Kept connections lead only to partners.

@@ -156,12 +156,12 @@ impl Tidings {
                 self.last_writes.hurry();
             }
         }
-        if self.detection.reach.is_alone() {
+        if self.detector.is_alone() {
             self.last_writes.hurry();
         }
 
         // A throttled node has one round for each kind of question.
-        let spares_link = self.detection.congestion.is_throttled(at.now) && knowledge.rounds % QUIET_ROUNDS > 1;
+        let spares_link = knowledge.policy(at.now).saves_bandwidth() && knowledge.rounds % QUIET_ROUNDS > 1;
         if knowledge.catch_up.seeks_goal() || knowledge.own.has_left() || spares_link {
             return;
         }
@@ -215,8 +215,7 @@ impl Tidings {
         };
         let (member, _) = self.membership.table.successors(after, MAX_NEIGHBOURS_SCANNED).find(|(member, id)| {
             has_question(*member)
-                && !self.detection.doubts.contains(*member)
-                && !self.detection.one_way.is_unreachable(*member)
+                && self.detector.answers(*member)
                 && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         })?;
         Some(RoundRobin { member, continues: false })

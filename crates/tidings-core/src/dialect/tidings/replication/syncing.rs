@@ -56,7 +56,7 @@ impl Tidings {
         if from.is_synced() && knowledge.catch_up.seeks_goal() {
             let holds_the_same = message.fingerprint == self.membership.table.fingerprint();
             // Only a dialler can ask for a table.
-            let cannot_ask = self.detection.one_way.cannot_dial_out(at.now, knowledge.config.gossip_interval);
+            let cannot_ask = self.detector.cannot_dial_out(at.now, &knowledge.config);
             if holds_the_same || (cannot_ask && self.membership.agrees(knowledge, at, from, message)) {
                 self.take_goal(knowledge, at, from);
             }
@@ -88,9 +88,7 @@ impl Tidings {
         let age = lead.seen.silence(at.now);
         let rounds = knowledge.config.gossip_interval * ROUNDS_FOR_UNKNOWN;
         match self.membership.peer(knowledge, lead.member) {
-            Some(peer) => {
-                age < GOAL_TIMEOUT.max(rounds) && may_be_running(peer, at.now, self.detection.reach.is_alone())
-            }
+            Some(peer) => age < GOAL_TIMEOUT.max(rounds) && may_be_running(peer, at.now, self.detector.is_alone()),
             None => age < rounds && lead.member != self.membership.own,
         }
     }

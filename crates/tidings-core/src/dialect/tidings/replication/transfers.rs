@@ -170,8 +170,7 @@ impl Replicator<'_> {
     /// Protocol: `stalled-server`.
     fn release_stalled(&mut self) {
         for (server, pull) in &mut self.replication.transfers.pulls {
-            let is_silent =
-                self.view.detection.doubts.contains(*server) || !self.view.membership.table.is_live(*server);
+            let is_silent = !self.view.detector.trusts(*server) || !self.view.membership.table.is_live(*server);
             if is_silent && self.at.now >= pull.asked_at + STALL_TIMEOUT {
                 pull.owners.retain(|(owner, _)| owner == server);
             }
@@ -207,14 +206,13 @@ impl Replicator<'_> {
     /// Returns whether this node has a use for an owner's key-values. A leaving node needs only those of a member that
     /// has stopped answering: they may end in a farewell, without which it would report a death.
     fn still_needs(&self, owner: NodeHash) -> bool {
-        !self.knowledge.own.has_left() || self.view.detection.doubts.contains(owner)
+        !self.knowledge.own.has_left() || !self.view.detector.trusts(owner)
     }
 
     /// Returns a member that this node can dial.
     fn dialable(&self, member: NodeHash) -> Option<HashAndId> {
         let (id, peer) = self.view.membership.member(self.knowledge, member)?;
-        let answers =
-            !self.view.detection.one_way.is_unreachable(member) && !self.view.detection.doubts.contains(member);
+        let answers = self.view.detector.answers(member);
         if answers && is_wanted(&self.knowledge.config, id, peer) { Some((member, id.clone())) } else { None }
     }
 

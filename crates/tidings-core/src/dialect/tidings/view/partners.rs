@@ -47,7 +47,7 @@ impl View<'_> {
     ) -> HashAndId {
         let (member, _) = drawn;
         // An unreachable member is drawn in order to try it.
-        if !knowledge.pool.partners.are_used() || self.detection.one_way.is_unreachable(member) {
+        if !knowledge.pool.partners.are_used() || self.detector.is_unreachable(member) {
             return drawn;
         }
 
@@ -60,13 +60,13 @@ impl View<'_> {
             return drawn;
         }
 
-        let busy = &self.detection.busy;
+        let policy = knowledge.policy(now);
         let mut partners: Vec<NodeHash> =
             knowledge.pool.partners.iter().filter(|hash| !excluded.contains(hash)).collect();
-        let are_all_busy = partners.iter().all(|partner| busy.is_spared(now, *partner));
-        let takes_busy = are_all_busy && (busy.is_spared(now, member) || knowledge.pacer.is_busy(now));
+        let are_all_busy = partners.iter().all(|partner| policy.spares(*partner));
+        let takes_busy = are_all_busy && (policy.spares(member) || policy.may_use_spared());
         if !takes_busy {
-            partners.retain(|partner| !busy.is_spared(now, *partner));
+            partners.retain(|partner| !policy.spares(*partner));
         }
         if let Some(&partner) = partners.get(knowledge.random.index(partners.len()))
             && let Some(id) = self.membership.table.id_of(partner)
@@ -76,10 +76,10 @@ impl View<'_> {
         drawn
     }
 
-    /// Returns whether a member is a gossip peer that is not in doubt, and has not failed to answer the last dial.
+    /// Returns whether a member is a gossip peer that is trusted, and has not failed to answer the last dial.
     fn answers(&self, knowledge: &Knowledge, member: NodeHash) -> bool {
         let Some((id, peer)) = self.membership.member(knowledge, member) else { return false };
-        is_wanted(&knowledge.config, id, peer) && !peer.has_failed() && !self.detection.doubts.contains(member)
+        is_wanted(&knowledge.config, id, peer) && !peer.has_failed() && self.detector.trusts(member)
     }
 
     /// Returns this node's successor: the member that it calls in each round.

@@ -1,0 +1,51 @@
+//! Carries out the verdicts that [`Suspicions`](super::super::suspicions) makes.
+//!
+//! A refutation spreads as news, which can miss a node. So just before a verdict, a node that may have missed one makes a
+//! *last call*: it asks some peers about the suspect.
+
+use crate::basics::id::NodeId;
+use crate::members::Peer;
+use crate::wire::tidings::NodeHash;
+
+use super::{Prober, find};
+
+impl Prober<'_> {
+    /// Declares dead the next member whose verdict is due. Returns whether there was one.
+    pub(crate) fn judge_next(&mut self) -> bool {
+        let find = |hash| find(self.membership, self.knowledge, hash);
+        let judged = self.detector.suspicions.judge_next(self.knowledge.policy(self.at.now), self.at.active, find);
+        judged.inspect(|member| self.carry_out_verdict(*member)).is_some()
+    }
+
+    pub(super) fn carry_out_verdict(&mut self, member: NodeHash) {
+        if let Some(id) = self.membership.table.id_of(member) {
+            self.declare_dead(id);
+        }
+    }
+
+    pub(super) fn declare_dead(&mut self, id: &NodeId) {
+        let (members, mut env) = self.knowledge.members(self.at);
+        members.declare_dead(&mut env, id);
+    }
+
+    /// Makes the last calls that are due.
+    pub(super) fn make_last_calls(&mut self) {
+        while let Some(member) = self.pop_last_call() {
+            // A refutation spreads only among the nodes that have heard the accusation, so its source is asked first.
+            let source = self.peer(member).and_then(Peer::evidence).map(|evidence| &evidence.detected_by);
+            let source = source.filter(|id| self.knowledge.members.is_live(id));
+            let mut source = source.map(|id| (self.knowledge.hash_of(id), id.clone()));
+            for _ in 0..self.policy().last_call_peers() {
+                let helper = source.take().or_else(|| self.next_helper(member));
+                self.ask_about(member, helper);
+            }
+        }
+    }
+
+    fn pop_last_call(&mut self) -> Option<NodeHash> {
+        let (policy, one_way) = (self.knowledge.policy(self.at.now), &self.detector.records.one_way);
+        let may_miss_news =
+            || !one_way.is_called(policy.now, policy.config.gossip_interval) || one_way.has_unreachable();
+        self.detector.suspicions.pop_last_call(policy, may_miss_news)
+    }
+}

@@ -140,8 +140,9 @@ impl LocalHealth {
         Some(LateTimer { saves_cpu_until, is_news: now < saves_cpu_until && !was_busy })
     }
 
-    /// Records that this process did not run from `expected` to `now`. Returns whether the detector must hear of it, if it
-    /// is a pause. A node that detects its lateness already gives its dials more time, and so can ignore a short one.
+    /// Records that this process did not run from `expected` to `now`. Returns whether the detector must hear of it, if
+    /// it is a pause. A node that detects its lateness already gives its dials more time, and so can ignore a short
+    /// one.
     pub(crate) fn note_stall(&mut self, expected: Instant, now: Instant, config: &Config) -> bool {
         let is_long = now > expected + MAX_STALL;
         if is_long {
@@ -207,8 +208,8 @@ impl LocalHealth {
     /// Records how long an answer has taken, in this node's round number `rounds`. Returns whether it has waited in a
     /// queue that does harm, so that the pacer must slow down.
     ///
-    /// The search for a queue skips new connections, whose handshakes add round trips. It also skips the answer if either
-    /// side is short of processor time, which explains any delay.
+    /// The search for a queue skips new connections, whose handshakes add round trips. It also skips the answer if
+    /// either side is short of processor time, which explains any delay.
     #[must_use]
     pub(crate) fn note_round_trip(&mut self, now: Instant, rounds: u64, answer: TimedAnswer<'_>) -> bool {
         let TimedAnswer { member, peer, carrier, round_trip } = answer;
@@ -225,8 +226,8 @@ impl LocalHealth {
         self.congestion.note_answer(now, answer)
     }
 
-    /// Returns whether even the shortest round trip to `peer` seems to include a queue. One that was there when this node
-    /// started looks like distance, so it takes severe loss to reveal it, or heavy loss and a false accusation.
+    /// Returns whether even the shortest round trip to `peer` seems to include a queue. One that was there when this
+    /// node started looks like distance, so it takes severe loss to reveal it, or heavy loss and a false accusation.
     ///
     /// Protocol: `hidden-queue`.
     fn hides_queue(&self, now: Instant, peer: &Peer, round_trip: Duration) -> bool {
@@ -266,8 +267,8 @@ impl LocalHealth {
 
     /// Records how many members a peer counts, in this node's round number `rounds`.
     ///
-    /// A node that starts behind a full link has seen no calm times, and hears no refutations. Its only evidence is that
-    /// it loses many packets, and cannot get the member table.
+    /// A node that starts behind a full link has seen no calm times, and hears no refutations. Its only evidence is
+    /// that it loses many packets, and cannot get the member table.
     ///
     /// Protocol: `crowded-out`.
     pub(crate) fn note_member_counts(&mut self, now: Instant, rounds: u64, counts: MemberCounts) {

@@ -25,7 +25,7 @@ use crate::state::{Claim, Complete, KeyChange, KeyValueUpdate, OwnState};
 use crate::status::event::{EventKind, EventQueue};
 use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
-use crate::suspicion::{Detector, DigestCoverage};
+use crate::suspicion::{DigestCoverage, PhiDetector};
 use crate::transport::pool::Pool;
 use catch_up::CatchUp;
 use claims::Claims;
@@ -166,8 +166,8 @@ impl Knowledge {
     }
 
     /// Returns the failure detector's current parameters, adjusted for local health and digest coverage.
-    pub(crate) fn detector(&self) -> Detector {
-        Detector::new(&self.config, self.health.heartbeat_failure_ratio()).with_coverage(self.coverage.share())
+    pub(crate) fn detector(&self) -> PhiDetector {
+        PhiDetector::new(&self.config, self.health.heartbeat_failure_ratio()).with_coverage(self.coverage.share())
     }
 
     pub(crate) fn emit(&mut self, kind: EventKind) {

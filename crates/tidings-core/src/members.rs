@@ -18,12 +18,12 @@ use crate::state::{Applied, Claim, KeyChange, LEFT_KEY, RESERVED_PREFIX, ValueSt
 use crate::status::event::{EventKind, EventQueue};
 use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
-use crate::suspicion::Detector;
+use crate::suspicion::PhiDetector;
 
 mod addresses;
 mod bindings;
 mod capacity;
-mod challenger;
+mod claimant;
 pub(crate) mod conflict;
 mod contact;
 mod ended;
@@ -53,9 +53,9 @@ use addresses::Addresses;
 use bindings::Bindings;
 use capacity::Capacity;
 pub use capacity::KeptOut;
-pub(crate) use challenger::Challenger;
+pub(crate) use claimant::Claimant;
 use ended::EndedRuns;
-pub(crate) use ended::{Echo, EndedRun, RunId};
+pub(crate) use ended::{EndedRun, RunId, UnlistedNode};
 pub use forget::ForgetError;
 use listed::Listed;
 pub(crate) use names::VerifyReason;
@@ -79,7 +79,7 @@ const MAX_SCANNED_PER_ADDRESS: usize = 64;
 pub(crate) struct Env<'a> {
     pub(crate) now: Instant,
     pub(crate) active: Instant,
-    pub(crate) detector: Detector,
+    pub(crate) detector: PhiDetector,
     /// Whether only nodes with the cluster's key can answer this node.
     pub(crate) has_key: bool,
     /// Whether this node must save processor time, and can afford few dials.
@@ -105,7 +105,8 @@ impl Env<'_> {
     }
 }
 
-/// The other nodes, by id. Each name has one holder (the run that counts) and at most one challenger.
+/// The other nodes, by id. Each name has one *current run*, which counts as the member, and at most one
+/// *claimant*: another run that uses the name.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Members {
@@ -114,8 +115,8 @@ pub(crate) struct Members {
     ended: EndedRuns,
     bindings: Bindings,
     /// Another process that uses this node's own name.
-    namesake: Option<Box<Challenger>>,
-    /// The holders of names that two processes use.
+    namesake: Option<Box<Claimant>>,
+    /// The current runs of names that two processes use.
     conflicts: BTreeSet<NodeId>,
     /// Live peers that will time out before the next `refresh_all`, and when (in active time). A new heartbeat does not
     /// remove an entry; it stays until it is due.
@@ -163,10 +164,10 @@ impl Members {
         }
     }
 
-    /// Returns whether `id` is the holder of its name or its challenger.
+    /// Returns whether `id` is the current run of its name or its claimant.
     pub(crate) fn has_heard_of(&self, id: &NodeId) -> bool {
-        let holder = self.holder_of(id).and_then(|position| self.peers.at(position));
-        holder.is_some_and(|(holder, peer)| holder == id || peer.challenger().is_some_and(|of| of.id == *id))
+        let current = self.current_run_of(id).and_then(|position| self.peers.at(position));
+        current.is_some_and(|(current, peer)| current == id || peer.claimant().is_some_and(|of| of.id == *id))
     }
 
     pub(crate) fn get(&self, id: &NodeId) -> Option<&Peer> {
@@ -279,10 +280,10 @@ impl Members {
         self.ended.get(run)
     }
 
-    /// Returns the run that the holder of `id`'s name has replaced, if that run had exactly this id.
+    /// Returns the run that the current run of `id`'s name has replaced, if that run had exactly this id.
     pub(crate) fn replaced_run(&self, id: &NodeId) -> Option<&RunId> {
-        let (_, holder) = self.peers.at(self.holder_of(id)?)?;
-        holder.predecessor().filter(|predecessor| predecessor.id == *id)
+        let (_, current) = self.peers.at(self.current_run_of(id)?)?;
+        current.predecessor().filter(|predecessor| predecessor.id == *id)
     }
 
     pub(crate) fn forgotten_len(&self) -> usize {
@@ -318,8 +319,8 @@ impl Members {
             if self.ending.get(id).is_some() != peer.state.next_end(Duration::ZERO).is_some() {
                 return Err("a peer's key-values and their timer disagree on whether one will expire");
             }
-            if peer.challenger().is_some_and(|challenger| challenger.id.name() != id.name()) {
-                return Err("a challenger's name differs from that of the member it challenges");
+            if peer.claimant().is_some_and(|claimant| claimant.id.name() != id.name()) {
+                return Err("a claimant's name differs from that of the member whose name it claims");
             }
             peer.state.check()?;
         }
@@ -349,8 +350,8 @@ impl Members {
         let mut highest = self.ended.highest_number().max(self.unproven.highest_number()).max(self.state_bytes as u64);
         for peer in self.peers.peers() {
             highest = highest.max(peer.pulse.heartbeat()).max(peer.heard_version).max(peer.state.highest_number());
-            if let Some(challenger) = peer.challenger() {
-                highest = highest.max(challenger.pulse().heartbeat()).max(challenger.heard_version());
+            if let Some(claimant) = peer.claimant() {
+                highest = highest.max(claimant.pulse().heartbeat()).max(claimant.heard_version());
             }
         }
         highest

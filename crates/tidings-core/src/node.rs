@@ -382,8 +382,8 @@ impl Node {
 
     /// Accounts for an input that may have come later than `expected`. The previous one came at `before`.
     ///
-    /// Local health decides whether the delay slows the pacer, and whether it postpones verdicts. Beyond `tolerance` it is
-    /// also a pause, which the active clock leaves out.
+    /// Local health decides whether the delay slows the pacer, and whether it postpones verdicts. Beyond `tolerance` it
+    /// is also a pause, which the active clock leaves out.
     fn note_delay(&mut self, before: Instant, expected: Instant, tolerance: Duration) {
         self.note_lateness(self.now.saturating_duration_since(expected));
         let concerns_detector = self.knowledge.health.note_stall(expected, self.now, &self.knowledge.config);

@@ -297,8 +297,8 @@ impl Pacer {
         }
     }
 
-    /// Returns whether this node's own probes have been waiting since before `now`. With still more cases, none would
-    /// get the probes that it needs.
+    /// Returns whether this node's own probes have been waiting since before `now`. With still more to probe, none
+    /// would get the probes that it needs.
     pub(crate) fn holds_back_probes(&self, now: Instant) -> bool {
         self.queues[Priority::Probe as usize].dials.front().is_some_and(|(since, _)| *since < now)
     }

@@ -23,7 +23,7 @@ use crate::state::KeyValueUpdate;
 use crate::state::ValueStatus;
 use crate::status::event::{EventKind, EventQueue};
 use crate::status::stats::Stats;
-use crate::suspicion::Detector;
+use crate::suspicion::PhiDetector;
 use crate::wire::aiocluster::{Digest, NodeDigest, Subject, Subjects};
 
 /// A node at an address of its own; a later generation is at the same one.
@@ -150,7 +150,7 @@ pub(crate) fn members(config: &Config, live: &[NodeId], dead: &[NodeId]) -> Memb
             saves_cpu: false,
             now,
             active: now,
-            detector: Detector::new(config, 0.0),
+            detector: PhiDetector::new(config, 0.0),
             source: Source::default(),
             speaker: None,
             config,

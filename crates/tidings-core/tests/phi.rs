@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::internal::{Detector, HeartbeatWindow};
+use tidings_core::internal::{HeartbeatWindow, PhiDetector};
 use tidings_core::{Address, Config, Instant, NodeId};
 
 fn config() -> Config {
@@ -14,7 +14,7 @@ fn config() -> Config {
 }
 
 /// After so many heartbeats, one every two seconds. Gives when the last one was.
-fn beaten(heartbeats: u64, detector: &Detector) -> (HeartbeatWindow, Instant) {
+fn beaten(heartbeats: u64, detector: &PhiDetector) -> (HeartbeatWindow, Instant) {
     let mut window = HeartbeatWindow::default();
     for number in 0..heartbeats {
         window.report_heartbeat(Instant::from_secs(100 + 2 * number), detector);
@@ -28,7 +28,7 @@ fn assert_near(phi: Option<f64>, expected: f64) {
 
 #[test]
 fn phi_is_silence_over_prior_weighted_mean_interval() {
-    let detector = Detector::new(&config(), 0.0);
+    let detector = PhiDetector::new(&config(), 0.0);
     let (mut window, last) = beaten(1, &detector);
     assert_eq!(window.phi(last + Duration::from_secs(60), &detector), None, "there is no interval");
     window.report_heartbeat(last + Duration::from_secs(2), &detector);
@@ -44,7 +44,7 @@ fn phi_is_silence_over_prior_weighted_mean_interval() {
 fn node_becomes_suspect_at_the_predicted_instant() {
     let config = config();
     for failure_ratio in [0.0, 0.5, 1.0] {
-        let detector = Detector::new(&config, failure_ratio);
+        let detector = PhiDetector::new(&config, failure_ratio);
         let (window, last) = beaten(500, &detector);
         let patience = 1.0 + config.failure_detector.local_health_weight * failure_ratio * failure_ratio;
         let silence = config.failure_detector.phi_threshold * patience * 40.0 / 15.0;
@@ -58,7 +58,7 @@ fn node_becomes_suspect_at_the_predicted_instant() {
 
 #[test]
 fn detector_skips_long_gaps_and_reset_clears_it() {
-    let detector = Detector::new(&config(), 0.0);
+    let detector = PhiDetector::new(&config(), 0.0);
     let (mut window, last) = beaten(500, &detector);
     let back = last + Duration::from_secs(3_600);
     window.report_heartbeat(back, &detector);

@@ -253,7 +253,7 @@ fn full_digests(known: &[NodeId]) -> Vec<(&'static str, Vec<NodeDigest>)> {
         ("strangers at one address", (0..3_000).map(|number| entry(&at_one_address(number), 1)).collect()),
         ("generations of a known name", (2..5_500).map(|number| entry(&generation(&known[7], number), 1)).collect()),
         ("generations of a new name", (2..5_500).map(|number| entry(&generation(&id("new"), number), 1)).collect()),
-        ("a challenger of each", known[..3_000].iter().map(|known| entry(&generation(known, 2), 1)).collect()),
+        ("a claimant of each", known[..3_000].iter().map(|known| entry(&generation(known, 2), 1)).collect()),
         ("heartbeats", known[..3_000].iter().map(|known| entry(known, 500)).collect()),
         ("jumps", known[..3_000].iter().map(|known| entry(known, 1 << 60)).collect()),
         (

@@ -17,14 +17,14 @@ pub(crate) const MAX_PAYLOAD_SIZE: usize = 16 << 20;
 pub const MAX_VERSION: u64 = i64::MAX as u64;
 
 /// How far a relayed heartbeat or version may exceed the known one. Beyond that, only the owner is believed.
-pub(crate) const HEARSAY_STEP: u64 = 1 << 23;
+pub(crate) const SECOND_HAND_STEP: u64 = 1 << 23;
 
-/// The allowance on top of `HEARSAY_STEP` for each second since the owner was last heard.
-pub(crate) const HEARSAY_STEP_PER_SEC: u64 = 1 << 22;
+/// The allowance on top of `SECOND_HAND_STEP` for each second since the owner was last heard.
+pub(crate) const SECOND_HAND_STEP_PER_SEC: u64 = 1 << 22;
 
-/// How far a node raises its own heartbeat per second to move past a false claim. Half of `HEARSAY_STEP`, so that peers
-/// that lag slightly still believe its next heartbeat.
-pub(crate) const OWN_HEARTBEAT_STEP: u64 = HEARSAY_STEP_PER_SEC;
+/// How far a node raises its own heartbeat per second to move past a false claim. Half of `SECOND_HAND_STEP`, so that
+/// peers that lag slightly still believe its next heartbeat.
+pub(crate) const OWN_HEARTBEAT_STEP: u64 = SECOND_HAND_STEP_PER_SEC;
 
 /// How far a node raises its versions in one step to move past a false claim.
 pub(crate) const OWN_VERSIONS_STEP: u64 = 1 << 28;

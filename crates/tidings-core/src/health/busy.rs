@@ -1,4 +1,5 @@
-//! Tracks which members are short of processor time, or *busy*. They answer late, and each further request makes that worse.
+//! Tracks which members are short of processor time, or *busy*. They answer late, and each further request makes that
+//! worse.
 //!
 //! A busy member says so in each message, and the members that are not busy pass that on in their answers. Direct
 //! reports alone would be too slow: before a CPU-starved process has answered each peer once, their probes would

@@ -2,13 +2,13 @@
 //!
 //! Loss makes nodes probe harder, which is right unless the probes cause the loss. So there are two questions:
 //!
-//! - **Should this node send less?** Its own dials tell: their answers wait in a [`queue`] that does harm, handshakes hang,
-//!   so many dials hang that its *window* is full, or so many fail that it cannot get the member table. The node is then
-//!   *throttled*.
+//! - **Should this node send less?** Its own dials tell: their answers wait in a [`queue`] that does harm, handshakes
+//!   hang, so many dials hang that its *window* is full, or so many fail that it cannot get the member table. The node
+//!   is then *throttled*.
 //! - **Should it wait longer for a verdict?** Only while accusations also prove false. The node is then *congested*.
 //!
-//! A queue alone may be jitter, a longer route or another program's traffic, and sending less would not shorten it. So it
-//! only makes a node *wary*.
+//! A queue alone may be jitter, a longer route or another program's traffic, and sending less would not shorten it. So
+//! it only makes a node *wary*.
 
 mod queue;
 
@@ -104,7 +104,8 @@ impl Congestion {
     }
 
     /// Returns whether a full link may explain that `member` has been silent `since` then. A node at rest gets too few
-    /// answers to be throttled that quickly. So on a link that has shown a queue, it suffices that the member's host is up.
+    /// answers to be throttled that quickly. So on a link that has shown a queue, it suffices that the member's host is
+    /// up.
     pub(super) fn may_delay(&self, now: Instant, member: NodeHash, since: Instant) -> bool {
         let is_host_up = self.accepted.is_some_and(|(at, probed)| probed == member && at >= since);
         self.is_throttled(now) || (is_host_up && self.queue.since(now).is_some())
@@ -117,8 +118,8 @@ impl Congestion {
 
     /// Returns from which period the unanswered dials count against the window, or `None` if there is no window.
     ///
-    /// The end of a cut brings refutations too, while the dials from the cut still hang, and many new ones are under way.
-    /// So only dials that were made since the refutations began, and are slow, can start the window.
+    /// The end of a partition brings refutations too, while the dials from before still hang, and many new ones are
+    /// under way. So only dials that were made since the refutations began, and are slow, can start the window.
     ///
     /// Protocol: `dial-window`.
     pub(super) fn window(&self, now: Instant) -> Option<RangeInclusive<Instant>> {
@@ -136,8 +137,8 @@ impl Congestion {
         self.throttled.extend(now, THROTTLE_AFTER_HANGING);
     }
 
-    /// Records that hosts have accepted connections, and their handshakes hang. A host that has vanished accepts none, so
-    /// this needs no refutation.
+    /// Records that hosts have accepted connections, and their handshakes hang. A host that has vanished accepts none,
+    /// so this needs no refutation.
     pub(super) fn note_hanging_handshakes(&mut self, now: Instant) {
         self.last_sign = now;
         self.window_until = now + WINDOW_PERIOD;

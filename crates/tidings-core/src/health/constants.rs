@@ -20,8 +20,8 @@ pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(5);
 /// probing a single member causes pauses of over a second.
 pub(super) const MAX_STALL: Duration = Duration::from_millis(1_500);
 
-/// After a longer pause than this, the failed probes from before it are dropped. If every pause dropped them, a node that
-/// keeps stalling would never collect enough.
+/// After a longer pause than this, the failed probes from before it are dropped. If every pause dropped them, a node
+/// that keeps stalling would never collect enough.
 pub(super) const LONG_PAUSE: Duration = Duration::from_secs(17);
 
 // ---- busy members ----
@@ -87,15 +87,15 @@ pub(super) const WARINESS: Duration = Duration::from_secs(20);
 /// A queue that shows again within this time is the same one. Lasting jitter may show one only now and then.
 pub(super) const QUEUE_MEMORY: Duration = Duration::from_secs(300);
 
-/// For this long after a queue has appeared, a loss shows that it does harm. Later it does not, because a throttled node
-/// loses more exchanges, and would stay throttled.
+/// For this long after a queue has appeared, a loss shows that it does harm. Later it does not, because a throttled
+/// node loses more exchanges, and would stay throttled.
 pub(super) const QUEUE_ONSET: Duration = Duration::from_secs(60);
 
 /// For how long one loss shows that.
 pub(super) const HARM_OF_LOSS: Duration = Duration::from_secs(10);
 
-/// For this long after the refutations of two members, a queue counts as harmful: on a link that has been full, a single
-/// write can start the next storm. One member alone may merely have stalled, so its refutation counts only for
+/// For this long after the refutations of two members, a queue counts as harmful: on a link that has been full, a
+/// single write can start the next storm. One member alone may merely have stalled, so its refutation counts only for
 /// `REFUTATION_MEMORY`.
 pub(super) const HARM_OF_STORM: Duration = Duration::from_secs(120);
 
@@ -107,8 +107,8 @@ pub(super) const CAUTION_AFTER_LOSS: Duration = Duration::from_secs(60);
 /// A new node has this many rounds to get the table. That suffices on a link that merely loses a third of its packets.
 pub(super) const ROUNDS_TO_JOIN: u64 = 10;
 
-/// For this many rounds, a node may have known nothing but a full link. The limit bounds the harm on a link that is merely
-/// long and lossy.
+/// For this many rounds, a node may have known nothing but a full link. The limit bounds the harm on a link that is
+/// merely long and lossy.
 pub(super) const ROUNDS_AS_NEWCOMER: u64 = 180;
 
 /// Joins that are still news explain why a node lacks up to one in this many members.

@@ -1,8 +1,8 @@
 //! Tracks the times in which this process did not run.
 //!
-//! While a process is paused, all members seem silent. So each long stall postpones the verdicts, and a very long one also
-//! voids the failed probes. A process that never runs for long between two stalls may then conclude nothing, which it has
-//! to notice too.
+//! While a process is paused, all members seem silent. So each long stall postpones the verdicts, and a very long one
+//! also voids the failed probes. A process that never runs for long between two stalls may then conclude nothing, which
+//! it has to notice too.
 
 use core::time::Duration;
 
@@ -54,8 +54,8 @@ impl Pauses {
         if is_long || !has_extended_timeouts {
             self.woke_at = at.now;
         }
-        // The rest after an earlier pause does not restart after a short one. Otherwise regular stalls would prevent all
-        // verdicts.
+        // The rest after an earlier pause does not restart after a short one. Otherwise regular stalls would prevent
+        // all verdicts.
         if is_long || self.rests_until <= stopped_at.active {
             self.rests_until = at.active + rest;
         }

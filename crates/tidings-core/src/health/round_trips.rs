@@ -1,7 +1,7 @@
 //! Measures how long exchanges take, which determines their timeouts.
 //!
-//! Each carrier is measured apart, because handshakes and TCP's retransmissions say nothing about the time that a datagram
-//! needs.
+//! Each carrier is measured apart, because handshakes and TCP's retransmissions say nothing about the time that a
+//! datagram needs.
 
 use core::time::Duration;
 

@@ -37,7 +37,8 @@ impl<'a> Status<'a> {
         self.health.congestion.congested_since(self.now)
     }
 
-    /// Returns since when a member has been busy, if it has said so lately. Its hash is computed only if any member has.
+    /// Returns since when a member has been busy, if it has said so lately. Its hash is computed only if any member
+    /// has.
     pub(crate) fn member_busy_since(self, member: impl FnOnce() -> NodeHash) -> Option<Instant> {
         if self.health.busy.has_any() { self.health.busy.since(self.now, member()) } else { None }
     }

@@ -106,7 +106,7 @@ impl CatchUp {
         let Phase::Fetching { since, goal } = &mut self.phase else { return };
         while let Some((owner, version)) = goal.last() {
             // An owner that has moved keeps its name and its key-values.
-            if let Some((id, peer)) = members.holder(owner.name()).and_then(|id| members.get_full(id)) {
+            if let Some((id, peer)) = members.current_run(owner.name()).and_then(|id| members.get_full(id)) {
                 let awaits_name = peer.likely_successor(id).is_some_and(|successor| successor.id() == owner);
                 if awaits_name && now < *since + GOAL_TIMEOUT {
                     return;

@@ -82,8 +82,8 @@ impl Peer {
     }
 
     /// Returns whether to ask the peer if it has really left. A live peer is asked when its farewell or leave is only
-    /// hearsay. A peer that is listed as left is asked if it has outlived its farewell, and either was seen after the
-    /// last dial failed or, without such a failure, never confirmed the farewell.
+    /// a second-hand report. A peer that is listed as left is asked if it has outlived its farewell, and either was
+    /// seen after the last dial failed or, without such a failure, never confirmed the farewell.
     pub(crate) fn is_to_confirm_farewell(&self, config: &Config) -> bool {
         let is_open = match self.cold().and_then(|cold| cold.failure) {
             Some(failure) => self.pulse.last_seen().instant() > failure.at,

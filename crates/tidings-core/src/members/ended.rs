@@ -6,7 +6,7 @@ use alloc::collections::BTreeMap;
 
 use crate::basics::id::{NodeId, Run};
 use crate::basics::time::{Instant, LastSeen, Timers};
-use crate::config::limits::HEARSAY_STEP;
+use crate::config::limits::SECOND_HAND_STEP;
 use crate::members::precedence::Provenance;
 use crate::members::{Env, NodeReport, Peer};
 
@@ -81,7 +81,7 @@ struct Signs {
 
 /// A node that is no longer listed, as digests for aiocluster nodes show it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Echo<'a> {
+pub(crate) struct UnlistedNode<'a> {
     pub(crate) id: &'a NodeId,
     pub(crate) heartbeat: u64,
     pub(crate) max_version: u64,
@@ -263,8 +263,9 @@ impl EndedRuns {
         self.forgotten_len() < env.config.limits.max_forgotten_nodes
     }
 
-    /// Returns the instant after which a forgotten run must have been seen to return by hearsay: its last sign of life,
-    /// or the time when a later generation was forgotten. It may have run unnoticed until that generation began.
+    /// Returns the instant after which a forgotten run must have been seen to return by second-hand reports: its last
+    /// sign of life, or the time when a later generation was forgotten. It may have run unnoticed until that generation
+    /// began.
     fn presumed_end(&self, env: &Env<'_>, id: &NodeId, signs: Signs) -> LastSeen {
         let Some(forgotten_at) = self.later(id).and_then(|later| self.order.get(later)) else { return signs.last_seen };
         signs.last_seen.max(LastSeen::reported(env.now, env.active.saturating_duration_since(forgotten_at)))
@@ -305,11 +306,11 @@ impl EndedRuns {
     }
 
     /// Returns the forgotten nodes that aiocluster nodes still relay, with the versions that those reported.
-    pub(super) fn echoes(&self) -> impl Iterator<Item = Echo<'_>> {
+    pub(super) fn unlisted_nodes(&self) -> impl Iterator<Item = UnlistedNode<'_>> {
         self.relayed.iter().filter_map(|(id, relayed)| {
             let Relayed { max_version, last_gc_version, .. } = *relayed;
             let (_, heartbeat, _) = self.forgotten(id)?;
-            Some(Echo { id, heartbeat, max_version, last_gc_version })
+            Some(UnlistedNode { id, heartbeat, max_version, last_gc_version })
         })
     }
 
@@ -387,7 +388,7 @@ impl Signs {
         if ahead == 0 {
             return false;
         }
-        if ahead > HEARSAY_STEP {
+        if ahead > SECOND_HAND_STEP {
             env.stats.versions_refused += 1;
             return false;
         }

@@ -15,7 +15,7 @@ impl Members {
     pub(crate) fn admit_ended(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>, ended_at: LastSeen) -> bool {
         let id = report.id;
         let is_name_taken = id.name() == env.config.node_id.name()
-            || self.holder_of(id).is_some()
+            || self.current_run_of(id).is_some()
             || self.bindings.refuses(id).is_some();
         let is_over = self.ended.is_forgotten(id)
             || self.ended.has_later(id)

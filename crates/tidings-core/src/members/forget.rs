@@ -42,10 +42,10 @@ impl Members {
     /// can outlast the node's record. Fails if any run of that name is a live member, or if there is neither record nor
     /// binding.
     pub(crate) fn forget_for_good(&mut self, env: &mut Env<'_>, id: &NodeId) -> Result<(), ForgetError> {
-        if let Some((holder, _)) = self.holder_of(id).and_then(|position| self.peers.at(position))
-            && self.is_live(holder)
+        if let Some((current, _)) = self.current_run_of(id).and_then(|position| self.peers.at(position))
+            && self.is_live(current)
         {
-            return Err(ForgetError::Live { node: holder.clone() });
+            return Err(ForgetError::Live { node: current.clone() });
         }
         let was_bound = self.bindings.release(id.name());
         let peer = self.get(id);

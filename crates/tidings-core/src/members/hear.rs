@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use crate::basics::id::NodeId;
 use crate::basics::identity::Proof;
 use crate::basics::time::Instant;
-use crate::config::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_VERSIONS_STEP};
+use crate::config::limits::{OWN_VERSIONS_STEP, SECOND_HAND_STEP, SECOND_HAND_STEP_PER_SEC};
 use crate::config::settings::ReportedSettings;
 use crate::members::peer::Holding;
 use crate::members::pulse::{LifeSign, UNPROVEN_INTERVALS};
@@ -23,8 +23,8 @@ impl Members {
         if self.refuses_name(env, report.id).is_some() {
             return None;
         }
-        if let Some(position) = self.holder_of(report.id) {
-            let has_taken_over = self.hear_of_challenger(env, position, report);
+        if let Some(position) = self.current_run_of(report.id) {
+            let has_taken_over = self.hear_of_claimant(env, position, report);
             return if has_taken_over { Some(position) } else { None };
         }
 
@@ -41,7 +41,7 @@ impl Members {
     }
 
     /// Handles a report about the node that was at `position` when the message was decoded. If the report is about
-    /// another run of that name, that run is heard as a challenger.
+    /// another run of that name, that run is heard as a claimant.
     pub(crate) fn hear_of_peer(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) {
         let heard = self.change(position, |id, peer| {
             let is_reported = id == report.id && !peer.is_other_run(report.run);
@@ -49,8 +49,8 @@ impl Members {
         });
         let Some(heard) = heard.flatten() else {
             // If the names differ, an earlier entry of the same message has evicted the node from this position.
-            if self.holder_of(report.id) == Some(position) && self.refuses_name(env, report.id).is_none() {
-                self.hear_of_challenger(env, position, report);
+            if self.current_run_of(report.id) == Some(position) && self.refuses_name(env, report.id).is_none() {
+                self.hear_of_claimant(env, position, report);
             }
             return;
         };
@@ -68,7 +68,7 @@ impl Members {
 
         let Some((_, peer)) = self.peers.at(position) else { return };
         // Fast path: nearly always this is just another heartbeat of a live node, and nothing else changes.
-        let is_plain = peer.liveness() == Liveness::Live && !peer.is_leaving() && peer.challenger().is_none();
+        let is_plain = peer.liveness() == Liveness::Live && !peer.is_leaving() && peer.claimant().is_none();
         match heard {
             LifeSign::Beat if is_plain => self.note_beat(position),
             LifeSign::Beat => self.refresh(env, position),
@@ -142,7 +142,7 @@ impl Members {
     /// never wrote, and is reset. Returns whether it was.
     pub(crate) fn correct(&mut self, env: &mut Env<'_>, position: usize, max_version: u64) -> bool {
         let Some((_, peer)) = self.peers.at(position) else { return false };
-        if peer.complete_version.max(peer.last_gc_version) <= max_version + HEARSAY_STEP {
+        if peer.complete_version.max(peer.last_gc_version) <= max_version + SECOND_HAND_STEP {
             return false;
         }
         let now = env.now;
@@ -161,14 +161,14 @@ impl Members {
         self.ended.decide_return(env, report)
     }
 
-    /// Returns the holder of `name`.
-    pub(crate) fn holder(&self, name: &str) -> Option<&NodeId> {
-        self.peers.at(self.peers.holder(name.as_bytes())?).map(|(id, _)| id)
+    /// Returns the current run of `name`.
+    pub(crate) fn current_run(&self, name: &str) -> Option<&NodeId> {
+        self.peers.at(self.peers.current_run(name.as_bytes())?).map(|(id, _)| id)
     }
 
-    /// Returns the position of the holder of `id`'s name.
-    pub(super) fn holder_of(&self, id: &NodeId) -> Option<usize> {
-        self.peers.holder(id.name_bytes())
+    /// Returns the position of the current run of `id`'s name.
+    pub(super) fn current_run_of(&self, id: &NodeId) -> Option<usize> {
+        self.peers.current_run(id.name_bytes())
     }
 }
 
@@ -196,8 +196,8 @@ impl Peer {
         heard
     }
 
-    /// Records the reported version. Hearsay can only raise it, and only within limits; the peer's own proved word can
-    /// also lower it.
+    /// Records the reported version. A second-hand report can only raise it, and only within limits; the peer's own
+    /// proved word can also lower it.
     pub(super) fn hear_version(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
         if report.provenance.is_proved() {
             self.heard_version = report.versions.max.max(self.complete_version);
@@ -214,25 +214,25 @@ impl Peer {
     /// Returns whether a relayed version is plausible: the peer can have reached it since it was last heard, or it is
     /// the first version heard of. The latter does not apply once the peer has proved itself.
     ///
-    /// Protocol: `hearsay-limit`.
+    /// Protocol: `second-hand-limit`.
     pub(crate) fn believes_version(&self, version: u64, env: &Env<'_>) -> bool {
-        self.is_within(HEARSAY_STEP, version, env)
+        self.is_within(SECOND_HAND_STEP, version, env)
     }
 
     /// Like `believes_version`, for a version in a delta. That may be further ahead, because an owner moves past a
     /// false claim in one jump.
     pub(crate) fn believes_delta(&self, version: u64, env: &Env<'_>) -> bool {
-        self.is_within(OWN_VERSIONS_STEP + HEARSAY_STEP, version, env)
+        self.is_within(OWN_VERSIONS_STEP + SECOND_HAND_STEP, version, env)
     }
 
     /// Returns whether `version` is at most `step` above the known one, plus a margin that grows with the peer's
     /// silence. The first version of a peer that has not proved itself always passes.
     fn is_within(&self, step: u64, version: u64, env: &Env<'_>) -> bool {
-        // With this cap, hearsay cannot get further ahead than the owner will follow.
+        // With this cap, a second-hand report cannot get further ahead than the owner will follow.
         const MAX_SECS: u64 = 60;
         let known = self.heard_version.max(self.complete_version);
         let secs = self.pulse.silence(env.now).as_secs().min(MAX_SECS);
-        let step = step.saturating_add(HEARSAY_STEP_PER_SEC.saturating_mul(secs));
+        let step = step.saturating_add(SECOND_HAND_STEP_PER_SEC.saturating_mul(secs));
         let is_first = known == 0 && !self.has_proved_itself();
         is_first || version.saturating_sub(known) <= step
     }

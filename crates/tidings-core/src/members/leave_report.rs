@@ -14,7 +14,8 @@ use crate::status::snapshot::Liveness;
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct LeaveReport {
-    /// The member's sign of life that came with the report. Relays never renew it, so that an echo is recognised.
+    /// The member's sign of life that came with the report. Relays never renew it, so that a report that comes back is
+    /// recognised.
     pub(crate) seen: LastSeen,
     heard_at: Instant,
     /// Whether the member has since answered a probe without a farewell.

@@ -4,12 +4,12 @@
 use crate::basics::id::NodeId;
 use crate::basics::rng::Random;
 use crate::basics::time::Instant;
-use crate::members::ended::Echo;
+use crate::members::ended::UnlistedNode;
 use crate::members::positions::Positions;
-use crate::members::{Challenger, Env, Members, Peer, Rank};
+use crate::members::{Claimant, Env, Members, Peer, Rank};
 
-/// The most challengers considered for one digest. Later digests consider others.
-const MAX_CHALLENGERS: usize = 256;
+/// The most claimants considered for one digest. Later digests consider others.
+const MAX_CLAIMANTS: usize = 256;
 
 /// The members to list in digests, as of each one's last refresh. A change that is due only to the passing of time is
 /// picked up in the next round.
@@ -20,10 +20,10 @@ pub(super) struct Listed {
     ranks: [Positions; Rank::COUNT],
     /// The listed members that have or had key-values.
     stateful: Positions,
-    /// The members that have a challenger, listed or not.
-    challenged: Positions,
+    /// The members that have a claimant, listed or not.
+    contested: Positions,
     /// The members that are no longer listed, but that aiocluster nodes still relay.
-    echoed: Positions,
+    still_relayed: Positions,
 }
 
 impl Listed {
@@ -39,7 +39,7 @@ impl Listed {
     }
 
     fn all_mut(&mut self) -> impl Iterator<Item = &mut Positions> {
-        self.ranks.iter_mut().chain([&mut self.stateful, &mut self.challenged, &mut self.echoed])
+        self.ranks.iter_mut().chain([&mut self.stateful, &mut self.contested, &mut self.still_relayed])
     }
 
     /// Mirrors a swap-remove in the table: the member at `position` is gone, and the one at `last` has moved there.
@@ -63,11 +63,12 @@ impl Members {
         let has_state = peer.complete_version > 0 || peer.last_gc_version > 0;
         self.listed.set_rank(position, rank);
         self.listed.stateful.set(position, has_state && rank.is_some());
-        self.listed.challenged.set(position, peer.challenger().is_some());
-        self.listed.echoed.set(position, rank.is_none() && peer.is_relayed(env));
+        self.listed.contested.set(position, peer.claimant().is_some());
+        self.listed.still_relayed.set(position, rank.is_none() && peer.is_relayed(env));
     }
 
-    /// Updates the sets after an aiocluster node relayed the peer at `position`, so that an unlisted peer is echoed.
+    /// Updates the sets after an aiocluster node relayed the peer at `position`, so that an unlisted peer still gets an
+    /// entry.
     pub(super) fn note_relayed(&mut self, env: &Env<'_>, position: usize) {
         if !self.listed.contains(position) {
             self.note(env, position);
@@ -92,15 +93,15 @@ impl Members {
 
     /// Returns the unlisted nodes that aiocluster nodes still relay, to add to digests for them. An aiocluster node
     /// takes a node missing from a digest as unknown, and would send all its key-values each time.
-    pub(crate) fn echoes(&self) -> impl Iterator<Item = Echo<'_>> {
-        let known = self.listed.echoed.iter().filter_map(|position| self.peers.at(position));
-        let known = known.map(|(id, peer)| Echo {
+    pub(crate) fn unlisted_nodes(&self) -> impl Iterator<Item = UnlistedNode<'_>> {
+        let known = self.listed.still_relayed.iter().filter_map(|position| self.peers.at(position));
+        let known = known.map(|(id, peer)| UnlistedNode {
             id,
             heartbeat: peer.pulse.heartbeat(),
             max_version: peer.heard_version.max(peer.complete_version),
             last_gc_version: peer.last_gc_version,
         });
-        known.chain(self.ended.echoes())
+        known.chain(self.ended.unlisted_nodes())
     }
 
     pub(crate) fn is_listed(&self, id: &NodeId) -> bool {
@@ -138,47 +139,47 @@ impl Members {
         })
     }
 
-    /// Returns the index at which a digest starts to consider challengers.
-    pub(crate) fn challengers_begin(&self, random: &mut Random) -> usize {
-        let len = self.listed.challenged.len();
-        if len > MAX_CHALLENGERS { random.index(len) } else { 0 }
+    /// Returns the index at which a digest starts to consider claimants.
+    pub(crate) fn claimants_begin(&self, random: &mut Random) -> usize {
+        let len = self.listed.contested.len();
+        if len > MAX_CLAIMANTS { random.index(len) } else { 0 }
     }
 
-    /// Returns the challengers to list beside the holders, since they may soon replace them. Considers at most
-    /// `MAX_CHALLENGERS` members. An id appears only once in a digest, so a challenger with the holder's id is left
+    /// Returns the claimants to list beside the current runs, since they may soon replace them. Considers at most
+    /// `MAX_CLAIMANTS` members. An id appears only once in a digest, so a claimant with the current run's id is left
     /// out.
-    pub(crate) fn challengers<'a>(&'a self, env: &'a Env<'_>, begin: usize) -> impl Iterator<Item = &'a Challenger> {
-        let some = self.listed.challenged.iter_from(begin).take(MAX_CHALLENGERS);
+    pub(crate) fn claimants<'a>(&'a self, env: &'a Env<'_>, begin: usize) -> impl Iterator<Item = &'a Claimant> {
+        let some = self.listed.contested.iter_from(begin).take(MAX_CLAIMANTS);
         let of_peers = some.filter_map(|position| {
             let (id, peer) = self.peers.at(position)?;
-            Some((id, peer.challenger()?))
+            Some((id, peer.claimant()?))
         });
         let own = self.namesake.as_deref().map(|namesake| (&env.config.node_id, namesake));
-        let others = of_peers.chain(own).filter(|(holder, challenger)| *challenger.id() != **holder);
-        others.map(|(_, challenger)| challenger).filter(|challenger| challenger.is_worth_spreading(env))
+        let others = of_peers.chain(own).filter(|(current, claimant)| *claimant.id() != **current);
+        others.map(|(_, claimant)| claimant).filter(|claimant| claimant.is_worth_spreading(env))
     }
 
-    /// Returns the challengers that have appeared after `since` (in active time), and that may have ended before their
-    /// holders began. Considers at most `MAX_CHALLENGERS` members.
-    pub(crate) fn possible_predecessors(&self, begin: usize, since: Instant) -> impl Iterator<Item = &Challenger> {
-        let some = self.listed.challenged.iter_from(begin).take(MAX_CHALLENGERS);
-        let challengers = some.filter_map(|position| self.peers.at(position)?.1.challenger());
-        challengers.filter(move |challenger| challenger.may_be_predecessor && challenger.since >= since)
+    /// Returns the claimants that have appeared after `since` (in active time), and that may have ended before their
+    /// current runs began. Considers at most `MAX_CLAIMANTS` members.
+    pub(crate) fn possible_predecessors(&self, begin: usize, since: Instant) -> impl Iterator<Item = &Claimant> {
+        let some = self.listed.contested.iter_from(begin).take(MAX_CLAIMANTS);
+        let claimants = some.filter_map(|position| self.peers.at(position)?.1.claimant());
+        claimants.filter(move |claimant| claimant.may_be_predecessor && claimant.since >= since)
     }
 
-    /// Returns how many challengers one digest considers.
-    pub(crate) fn challengers_looked_at(&self) -> usize {
-        self.listed.challenged.len().min(MAX_CHALLENGERS) + 1
+    /// Returns how many claimants one digest considers.
+    pub(crate) fn claimants_looked_at(&self) -> usize {
+        self.listed.contested.len().min(MAX_CLAIMANTS) + 1
     }
 
     /// Checks the consistency of the sets, for `invariants`.
     pub(super) fn check_listed(&self) -> Result<(), &'static str> {
-        let Listed { ranks, stateful, challenged, echoed } = &self.listed;
-        if ranks.iter().chain([stateful, challenged, echoed]).any(|positions| !positions.is_consistent()) {
+        let Listed { ranks, stateful, contested, still_relayed } = &self.listed;
+        if ranks.iter().chain([stateful, contested, still_relayed]).any(|positions| !positions.is_consistent()) {
             return Err("a set of positions is not consistent");
         }
         let of_nobody = |positions: &Positions| positions.iter().any(|position| position >= self.peers.len());
-        if ranks.iter().chain([stateful, challenged, echoed]).any(of_nobody) {
+        if ranks.iter().chain([stateful, contested, still_relayed]).any(of_nobody) {
             return Err("a set holds a position at which there is no member");
         }
 
@@ -190,11 +191,11 @@ impl Members {
             if has_state && self.listed.contains(position) && !stateful.contains(position) {
                 return Err("a listed node has key-values but is missing from the stateful set");
             }
-            if echoed.contains(position) && self.listed.contains(position) {
-                return Err("a node is both listed and echoed");
+            if still_relayed.contains(position) && self.listed.contains(position) {
+                return Err("a node is both listed and unlisted");
             }
-            if peer.challenger().is_some() != challenged.contains(position) {
-                return Err("the challenged set does not match the members that have a challenger");
+            if peer.claimant().is_some() != contested.contains(position) {
+                return Err("the contested set does not match the members that have a claimant");
             }
         }
         Ok(())

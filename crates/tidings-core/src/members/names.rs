@@ -11,7 +11,7 @@ use crate::basics::compact;
 use crate::basics::id::{Address, NodeId, Run};
 use crate::basics::identity::Proof;
 use crate::basics::time::Instant;
-use crate::members::challenger::Challenger;
+use crate::members::claimant::Claimant;
 use crate::members::conflict::Conflict;
 use crate::members::ended::{EndedRun, RunId};
 use crate::members::hear::is_reported_ended;
@@ -20,12 +20,13 @@ use crate::members::precedence::{History, Provenance, Ruling, is_dated_since, is
 use crate::members::{Env, Members, NodeReport, Peer};
 use crate::status::event::EventKind;
 use crate::status::snapshot::Liveness;
-use crate::suspicion::Detector;
+use crate::suspicion::PhiDetector;
 
 /// The reason to ask a node directly.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum VerifyReason {
-    /// It is an unproved challenger, one of the two runs in a conflict, or the subject of implausible hearsay.
+    /// It is an unproved claimant, one of the two runs in a conflict, or the subject of implausible second-hand
+    /// reports.
     Claim,
     /// It has answered before and will soon be declared dead.
     Silence,
@@ -33,35 +34,35 @@ pub(crate) enum VerifyReason {
     Farewell,
 }
 
-/// The outcome of weighing a holder against its challenger.
+/// The outcome of weighing the current run against its claimant.
 struct Contest {
     /// Whether both keep running.
     is_conflict: bool,
-    /// The challenger, if it replaces the holder.
-    winner: Option<Box<Challenger>>,
+    /// The claimant, if it replaces the current run.
+    winner: Option<Box<Claimant>>,
 }
 
 impl Peer {
-    /// Weighs the holder `id` against its challenger, if it has one, and reports any conflict. A challenger that wins
+    /// Weighs the current run `id` against its claimant, if it has one, and reports any conflict. A claimant that wins
     /// is taken out of this record, and the caller must install it.
     fn contest(&mut self, env: &mut Env<'_>, id: &NodeId) -> Option<Contest> {
-        let mut challenger = self.take_challenger()?;
+        let mut claimant = self.take_claimant()?;
 
         let standing = self.standing(id, env);
-        let other = challenger.standing(env);
-        let has_stayed_alive = challenger.has_stayed_alive(env);
+        let other = claimant.standing(env);
+        let has_stayed_alive = claimant.has_stayed_alive(env);
         let both_stayed_alive =
-            has_stayed_alive && self.is_alive(env) && self.pulse.has_stayed_alive_since(challenger.since, env);
-        let is_by_verdict = challenger.pulse.is_by_verdict();
+            has_stayed_alive && self.is_alive(env) && self.pulse.has_stayed_alive_since(claimant.since, env);
+        let is_by_verdict = claimant.pulse.is_by_verdict();
         let history = History {
-            was_replaced: challenger.was_replaced,
-            is_successor_expected: self.account().is_replaced()
+            was_replaced: claimant.was_replaced,
+            is_successor_expected: self.liveness_report().is_replaced()
                 || (!is_by_verdict && self.liveness() == Liveness::Live),
             is_by_verdict,
             has_stayed_alive,
             both_stayed_alive,
-            is_conflict_known: challenger.conflict_reported,
-            has_majority: challenger.has_majority(is_later(other, standing)),
+            is_conflict_known: claimant.conflict_reported,
+            has_majority: claimant.has_majority(is_later(other, standing)),
             is_suspect_under_key: self.is_suspect_under_key(env),
             believes_callers: env.has_key && env.saves_cpu,
         };
@@ -70,26 +71,26 @@ impl Peer {
 
         let is_seen_twice = history.was_replaced && standing.beats && other.proof > Some(Proof::Presence);
         let is_conflict = both_stayed_alive || is_seen_twice;
-        challenger.conflict_reported &= challenger.is_alive(env) || other.proof.is_some();
-        if is_conflict && !challenger.conflict_reported {
-            challenger.conflict_reported = true;
-            env.emit(EventKind::NodeConflict { node: id.clone(), other: challenger.id.clone() });
+        claimant.conflict_reported &= claimant.is_alive(env) || other.proof.is_some();
+        if is_conflict && !claimant.conflict_reported {
+            claimant.conflict_reported = true;
+            env.emit(EventKind::NodeConflict { node: id.clone(), other: claimant.id.clone() });
         }
 
         if ruling == Ruling::Yields {
-            return Some(Contest { is_conflict, winner: Some(challenger) });
+            return Some(Contest { is_conflict, winner: Some(claimant) });
         }
-        self.cold_mut().challenger = Some(challenger);
+        self.cold_mut().claimant = Some(claimant);
         Some(Contest { is_conflict, winner: None })
     }
 
     /// See [`History::is_suspect_under_key`].
     pub(super) fn is_suspect_under_key(&self, env: &Env<'_>) -> bool {
-        env.has_key && self.account().standing().is_some()
+        env.has_key && self.liveness_report().standing().is_some()
     }
 
     /// Returns the reason to dial this member out of turn, if there is one.
-    fn question(&self, active: Instant, detector: &Detector, is_in_conflict: bool) -> Option<VerifyReason> {
+    fn question(&self, active: Instant, detector: &PhiDetector, is_in_conflict: bool) -> Option<VerifyReason> {
         let may_leave = self.has_doubtful_farewell();
         if (may_leave || self.has_proved_itself()) && self.is_overdue(active, detector) {
             Some(if may_leave { VerifyReason::Farewell } else { VerifyReason::Silence })
@@ -102,9 +103,9 @@ impl Peer {
 }
 
 impl Members {
-    /// Handles a report about a run that does not hold its name. Returns whether the run has become the holder.
-    pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) -> bool {
-        // Count two visits: to the holder and to the challenger.
+    /// Handles a report about a run that does not hold its name. Returns whether the run has become the current run.
+    pub(super) fn hear_of_claimant(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) -> bool {
+        // Count two visits: to the current run and to the claimant.
         env.stats.work.visit(2);
 
         let Some((_, peer)) = self.peers.at(position) else { return false };
@@ -118,10 +119,10 @@ impl Members {
 
         let is_heard = self.change(position, |id, peer| {
             let is_same_process = report.run.is_some() && report.run == peer.run();
-            // A delayed report about the holder itself, under the id that it had before it moved.
+            // A delayed report about the current run itself, under the id that it had before it moved.
             if is_same_process && report.id.generation_id() < id.generation_id() {
-                // The holder's versions are the same under both ids. A joining node must learn them, or it would count
-                // as synced too early.
+                // The current run's versions are the same under both ids. A joining node must learn them, or it would
+                // count as synced too early.
                 if report.provenance == Provenance::Relay {
                     peer.hear_version(env, report);
                 }
@@ -129,12 +130,12 @@ impl Members {
                 return false;
             }
 
-            // A report about the holder's own process needs no date: its generation rises with each move, which orders
-            // its ids.
-            let is_current = is_same_process || is_dated_since(env, report, peer.pulse.first_heard());
-            match peer.challenger_mut() {
-                Some(challenger) if challenger.is(report) => challenger.hear(env, report, is_current),
-                Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.provenance) => {
+            // A report about the current run's own process needs no date: its generation rises with each move, which
+            // orders its ids.
+            let is_recent = is_same_process || is_dated_since(env, report, peer.pulse.first_heard());
+            match peer.claimant_mut() {
+                Some(claimant) if claimant.is(report) => claimant.hear(env, report, is_recent),
+                Some(claimant) if !claimant.goes_on_as(report) && !claimant.gives_way(env, report.provenance) => {
                     return false;
                 }
                 _ if is_reported_ended(env, report) || is_old_news => {
@@ -143,8 +144,8 @@ impl Members {
                 }
                 _ => {
                     let report = report.with_at_least(last_heartbeat);
-                    let challenger = Challenger::new(env, &report, is_current, was_replaced, conflict_reported);
-                    peer.cold_mut().challenger = Some(Box::new(challenger));
+                    let claimant = Claimant::new(env, &report, is_recent, was_replaced, conflict_reported);
+                    peer.cold_mut().claimant = Some(Box::new(claimant));
                 }
             }
             true
@@ -152,8 +153,8 @@ impl Members {
         is_heard == Some(true) && self.settle(env, position)
     }
 
-    /// Decides whether the challenger of the node at `position` replaces it, and reports any conflict. Returns whether
-    /// the holder was replaced.
+    /// Decides whether the claimant of the node at `position` replaces it, and reports any conflict. Returns whether
+    /// the current run was replaced.
     pub(super) fn settle(&mut self, env: &mut Env<'_>, position: usize) -> bool {
         let contest = self.change(position, |id, peer| Some((id.clone(), peer.contest(env, id)?)));
         let Some((id, Contest { is_conflict, winner })) = contest.flatten() else { return false };
@@ -168,28 +169,28 @@ impl Members {
         true
     }
 
-    /// Replaces the node at `position` with its challenger. If that is the same process at a new address, it keeps its
+    /// Replaces the node at `position` with its claimant. If that is the same process at a new address, it keeps its
     /// key-values; any other run starts with none.
-    fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
+    fn take_over(&mut self, env: &mut Env<'_>, position: usize, claimant: Claimant) {
         // A replaced run can no longer confirm that it has left. Believe the report now, or its leave would look like a
         // crash.
         self.change(position, |id, old| {
             let is_said_to_leave = old.has_doubtful_farewell() || old.leave_report(env.config).is_some();
-            if is_said_to_leave && !challenger.is_moved(id, old.run()) {
+            if is_said_to_leave && !claimant.is_moved(id, old.run()) {
                 old.conclude(env, id, Finding::Left);
             }
         });
         let Some((old_id, old)) = self.peers.at(position) else { return };
 
         let old_id = old_id.clone();
-        let new_id = challenger.id.clone();
-        let has_moved = challenger.is_moved(&old_id, old.run());
+        let new_id = claimant.id.clone();
+        let has_moved = claimant.is_moved(&old_id, old.run());
         let old_run = RunId { id: old_id.clone(), run: old.run() };
-        let ended = old.replaced_by(env, &challenger);
+        let ended = old.replaced_by(env, &claimant);
         let successor = if has_moved {
-            Peer::moved(env, &challenger, old_run, old)
+            Peer::moved(env, &claimant, old_run, old)
         } else {
-            Peer::succeeding(env, challenger, old_run, self.no_state.clone())
+            Peer::succeeding(env, claimant, old_run, self.no_state.clone())
         };
 
         let is_conflict = self.conflicts.contains(&old_id);
@@ -230,7 +231,7 @@ impl Members {
                 env.stats.departed_ignored += 1;
                 return;
             }
-            slot => *slot = Some(Box::new(Challenger::new(env, report, true, false, false))),
+            slot => *slot = Some(Box::new(Claimant::new(env, report, true, false, false))),
         }
         self.settle_namesake(env);
     }
@@ -249,16 +250,16 @@ impl Members {
         }
     }
 
-    /// Returns the names that two running processes use, this node's own first. Each entry has the holder, the
-    /// challenger and the duration of the conflict.
+    /// Returns the names that two running processes use, this node's own first. Each entry has the current run, the
+    /// claimant and the duration of the conflict.
     pub(crate) fn conflicts<'a>(&'a self, own: &'a NodeId, active: Instant) -> impl Iterator<Item = Conflict> {
         let with_namesake = self.namesake.as_deref().map(|namesake| (own, namesake));
-        let of_others = self.conflicts.iter().filter_map(|id| Some((id, self.peers.get(id)?.challenger()?)));
-        let all = with_namesake.into_iter().chain(of_others).filter(|(_, challenger)| challenger.conflict_reported);
-        all.map(move |(holder, challenger)| Conflict {
-            node: holder.clone(),
-            other: challenger.id.clone(),
-            active_for: active.saturating_duration_since(challenger.since),
+        let of_others = self.conflicts.iter().filter_map(|id| Some((id, self.peers.get(id)?.claimant()?)));
+        let all = with_namesake.into_iter().chain(of_others).filter(|(_, claimant)| claimant.conflict_reported);
+        all.map(move |(current, claimant)| Conflict {
+            node: current.clone(),
+            other: claimant.id.clone(),
+            active_for: active.saturating_duration_since(claimant.since),
         })
     }
 
@@ -284,31 +285,32 @@ impl Members {
             return;
         }
         let forgotten: BTreeSet<&str> = compact::collect(self.ended.forgotten_names());
-        self.bindings.retain(|name| self.peers.holder(name.as_bytes()).is_some() || forgotten.contains(name));
+        self.bindings.retain(|name| self.peers.current_run(name.as_bytes()).is_some() || forgotten.contains(name));
     }
 
-    /// Records `member`'s votes: for each name in conflict, the run that it lists as the holder in `listed`.
+    /// Records `member`'s votes: for each name in conflict, the run that it lists as the current run in `listed`.
     pub(crate) fn take_votes<'a>(&mut self, member: &NodeId, listed: impl Iterator<Item = &'a NodeId>) {
         const MAX_CONFLICTS_SCANNED: usize = 8;
-        let holders = self.conflicts.iter().take(MAX_CONFLICTS_SCANNED).filter(|holder| holder.name() != member.name());
-        let mut votes: Vec<(NodeId, Option<&NodeId>)> = holders.map(|holder| (holder.clone(), None)).collect();
+        let currents =
+            self.conflicts.iter().take(MAX_CONFLICTS_SCANNED).filter(|current| current.name() != member.name());
+        let mut votes: Vec<(NodeId, Option<&NodeId>)> = currents.map(|current| (current.clone(), None)).collect();
         if votes.is_empty() {
             return;
         }
 
         for id in listed {
-            for (holder, shown) in &mut votes {
-                // A name's holder is listed before its challenger.
-                if shown.is_none() && id.name() == holder.name() {
+            for (current, shown) in &mut votes {
+                // A name's current run is listed before its claimant.
+                if shown.is_none() && id.name() == current.name() {
                     *shown = Some(id);
                 }
             }
         }
 
-        for (holder, shown) in votes {
-            self.change_by_id(&holder, |peer| {
-                if let (Some(challenger), Some(shown)) = (peer.challenger_mut(), shown) {
-                    challenger.vote(member, *shown == challenger.id);
+        for (current, shown) in votes {
+            self.change_by_id(&current, |peer| {
+                if let (Some(claimant), Some(shown)) = (peer.claimant_mut(), shown) {
+                    claimant.vote(member, *shown == claimant.id);
                 }
             });
         }
@@ -318,16 +320,16 @@ impl Members {
     pub(crate) fn in_question(
         &self,
         active: Instant,
-        detector: Detector,
+        detector: PhiDetector,
         max_interval: Duration,
     ) -> impl Iterator<Item = (&Address, VerifyReason)> {
         self.peers.iter().flat_map(move |(id, peer)| {
-            let challenger = peer.challenger();
-            let challenger = challenger.filter(|challenger| challenger.is_worth_asking(active, max_interval));
-            let is_in_conflict = challenger.is_some_and(|challenger| challenger.conflict_reported);
+            let claimant = peer.claimant();
+            let claimant = claimant.filter(|claimant| claimant.is_worth_asking(active, max_interval));
+            let is_in_conflict = claimant.is_some_and(|claimant| claimant.conflict_reported);
             let question = peer.question(active, &detector, is_in_conflict);
-            let challenger = challenger.map(|challenger| (challenger.id.gossip_advertise_addr(), VerifyReason::Claim));
-            challenger.into_iter().chain(question.map(|question| (id.gossip_advertise_addr(), question)))
+            let claimant = claimant.map(|claimant| (claimant.id.gossip_advertise_addr(), VerifyReason::Claim));
+            claimant.into_iter().chain(question.map(|question| (id.gossip_advertise_addr(), question)))
         })
     }
 

@@ -10,7 +10,7 @@ use crate::basics::identity::Proof;
 use crate::basics::time::{Instant, LastSeen};
 use crate::config::Config;
 use crate::config::settings::ReportedSettings;
-use crate::members::challenger::Challenger;
+use crate::members::claimant::Claimant;
 use crate::members::contact::Failure;
 use crate::members::ended::{EndedRun, RunId};
 use crate::members::leave_report::LeaveReport;
@@ -22,7 +22,7 @@ use crate::reconcile::Known;
 use crate::state::{LEFT_KEY, NodeState};
 use crate::status::snapshot::Liveness;
 use crate::suspicion::evidence::Evidence;
-use crate::suspicion::{Account, Accusation, Detector};
+use crate::suspicion::{Accusation, LivenessReport, PhiDetector};
 
 mod life;
 
@@ -42,7 +42,7 @@ pub(crate) struct Peer {
     /// The settings that the peer last reported.
     pub(super) settings: Option<Arc<ReportedSettings>>,
     pub(crate) pulse: Pulse,
-    /// See [`Account`].
+    /// See [`LivenessReport`].
     pub(crate) incarnation: u64,
     /// The highest version heard of. The replica is complete only up to `state.max_version()`.
     pub(crate) heard_version: u64,
@@ -58,9 +58,9 @@ pub(crate) struct Peer {
     since: Instant,
     /// The peer's last proof that it is running.
     proof: LastProof,
-    /// Whether the peer has proved its run number itself. If so, hearsay about the run number is ignored.
+    /// Whether the peer has proved its run number itself. If so, a second-hand report about the run number is ignored.
     run_is_proved: bool,
-    /// Whether hearsay about the peer exceeded the limits, so that this node has to ask the peer itself.
+    /// Whether a second-hand report about the peer exceeded the limits, so that this node has to ask the peer itself.
     pub(crate) is_doubted: bool,
     farewell: Farewell,
     /// Whether this node first heard of the peer from the peer itself.
@@ -81,7 +81,7 @@ enum Farewell {
     Confirmed,
 }
 
-/// The fields that few peers need: those that replaced another run or have a challenger, those that are accused or
+/// The fields that few peers need: those that replaced another run or have a claimant, those that are accused or
 /// unreachable, and those that involve aiocluster nodes.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -89,8 +89,8 @@ pub(crate) struct ColdFields {
     /// The run that held the name before. Its record is among the ended runs.
     pub(super) predecessor: Option<RunId>,
     /// Another run that claims the name.
-    pub(super) challenger: Option<Box<Challenger>>,
-    /// See [`Account`]. A refuted accusation is dropped.
+    pub(super) claimant: Option<Box<Claimant>>,
+    /// See [`LivenessReport`]. A refuted accusation is dropped.
     pub(super) accusation: Option<Accusation>,
     pub(super) replaced: Option<u64>,
     /// Why the peer is shown as suspect or dead.
@@ -121,7 +121,7 @@ impl ColdFields {
             self,
             ColdFields {
                 predecessor: None,
-                challenger: None,
+                claimant: None,
                 accusation: None,
                 replaced: None,
                 left_at: None,
@@ -181,42 +181,42 @@ impl Peer {
         }
     }
 
-    /// Returns what to remember of this run when `challenger` replaces it.
-    pub(super) fn replaced_by(&self, env: &Env<'_>, challenger: &Challenger) -> EndedRun {
-        let proof = challenger.proof.in_force(env.active, env.detector.max_interval());
+    /// Returns what to remember of this run when `claimant` replaces it.
+    pub(super) fn replaced_by(&self, env: &Env<'_>, claimant: &Claimant) -> EndedRun {
+        let proof = claimant.proof.in_force(env.active, env.detector.max_interval());
         let at = if proof > Some(Proof::Presence) {
             Some(env.now)
         } else if self.is_alive(env) {
             None
         } else {
-            self.account().standing().map(|accusation| accusation.failed_at.instant())
+            self.liveness_report().standing().map(|accusation| accusation.failed_at.instant())
         };
-        EndedRun::replaced(self.pulse.heartbeat(), self.incarnation, at, challenger.conflict_reported)
+        EndedRun::replaced(self.pulse.heartbeat(), self.incarnation, at, claimant.conflict_reported)
     }
 
-    /// Creates the record of a challenger that replaces the run `old`.
-    pub(super) fn succeeding(env: &Env<'_>, challenger: Challenger, old: RunId, no_state: Arc<NodeState>) -> Peer {
+    /// Creates the record of a claimant that replaces the run `old`.
+    pub(super) fn succeeding(env: &Env<'_>, claimant: Claimant, old: RunId, no_state: Arc<NodeState>) -> Peer {
         Peer {
-            heard_version: challenger.heard_version,
-            proof: challenger.proof,
+            heard_version: claimant.heard_version,
+            proof: claimant.proof,
             cold: Some(Box::new(ColdFields { predecessor: Some(old), ..ColdFields::default() })),
-            ..Peer::with_pulse(env, challenger.pulse, challenger.run, no_state)
+            ..Peer::with_pulse(env, claimant.pulse, claimant.run, no_state)
         }
     }
 
-    /// Creates the record of the holder `old` under its new id, after it changed its advertised address.
-    pub(super) fn moved(env: &Env<'_>, challenger: &Challenger, old_run: RunId, old: &Peer) -> Peer {
+    /// Creates the record of the current run `old` under its new id, after it changed its advertised address.
+    pub(super) fn moved(env: &Env<'_>, claimant: &Claimant, old_run: RunId, old: &Peer) -> Peer {
         let mut pulse = old.pulse.clone();
-        pulse.go_on_as(env, &challenger.pulse, old.life.is_condemned());
-        let heard_version = old.heard_version.max(challenger.heard_version);
+        pulse.go_on_as(env, &claimant.pulse, old.life.is_condemned());
+        let heard_version = old.heard_version.max(claimant.heard_version);
         let cold = old.cold.as_deref().cloned().unwrap_or_default();
         Peer {
             pulse,
             heard_version,
-            proof: challenger.proof,
+            proof: claimant.proof,
             cold: Some(Box::new(ColdFields {
                 predecessor: Some(old_run),
-                challenger: None,
+                claimant: None,
                 accusation: None,
                 replaced: None,
                 evidence: None,
@@ -257,25 +257,25 @@ impl Peer {
     }
 
     /// Returns the run that claims this peer's name, if any.
-    pub(crate) fn challenger(&self) -> Option<&Challenger> {
-        self.cold()?.challenger.as_deref()
+    pub(crate) fn claimant(&self) -> Option<&Claimant> {
+        self.cold()?.claimant.as_deref()
     }
 
-    /// Returns the challenger of the holder `id` if it is a later generation that is reported as live, unless both are
-    /// known to keep running.
-    pub(crate) fn likely_successor(&self, id: &NodeId) -> Option<&Challenger> {
-        self.challenger().filter(|challenger| {
-            let is_later = challenger.id.generation_id() > id.generation_id();
-            is_later && challenger.pulse.is_by_verdict() && !challenger.conflict_reported
+    /// Returns the claimant of the current run `id` if it is a later generation that is reported as live, unless both
+    /// are known to keep running.
+    pub(crate) fn likely_successor(&self, id: &NodeId) -> Option<&Claimant> {
+        self.claimant().filter(|claimant| {
+            let is_later = claimant.id.generation_id() > id.generation_id();
+            is_later && claimant.pulse.is_by_verdict() && !claimant.conflict_reported
         })
     }
 
-    pub(super) fn challenger_mut(&mut self) -> Option<&mut Challenger> {
-        self.cold.as_mut()?.challenger.as_deref_mut()
+    pub(super) fn claimant_mut(&mut self) -> Option<&mut Claimant> {
+        self.cold.as_mut()?.claimant.as_deref_mut()
     }
 
-    pub(super) fn take_challenger(&mut self) -> Option<Box<Challenger>> {
-        self.clear_cold(|cold| cold.challenger.take())
+    pub(super) fn take_claimant(&mut self) -> Option<Box<Claimant>> {
+        self.clear_cold(|cold| cold.claimant.take())
     }
 
     /// Returns how much of this node's state the peer has, by its own last report.
@@ -312,27 +312,27 @@ impl Peer {
 
     /// Returns since when this process has surely been listed here, or `None` if another may have taken its place.
     pub(crate) fn listed_since(&self) -> Option<Instant> {
-        self.challenger().is_none().then_some(self.since)
+        self.claimant().is_none().then_some(self.since)
     }
 
     /// Returns what this node tells others about the peer's liveness.
-    pub(crate) fn account(&self) -> Account {
+    pub(crate) fn liveness_report(&self) -> LivenessReport {
         let accusation = self.cold().and_then(|cold| cold.accusation);
         let replaced = self.cold().and_then(|cold| cold.replaced);
-        Account { incarnation: self.incarnation, seen: self.pulse.last_seen(), accusation, replaced }
+        LivenessReport { incarnation: self.incarnation, seen: self.pulse.last_seen(), accusation, replaced }
     }
 
-    /// Merges an account that another node sent. The accusation is stored only if it stands. The peer's life does not
-    /// change here.
-    pub(super) fn merge(&mut self, env: &Env<'_>, reported: Account) {
-        let mut account = self.account();
-        account.merge(reported);
-        self.incarnation = account.incarnation;
-        self.pulse.see(account.seen, env.speaker);
-        if account.standing().is_some() {
+    /// Merges a liveness report that another node sent. The accusation is stored only if it stands. The peer's life
+    /// does not change here.
+    pub(super) fn merge(&mut self, env: &Env<'_>, reported: LivenessReport) {
+        let mut liveness_report = self.liveness_report();
+        liveness_report.merge(reported);
+        self.incarnation = liveness_report.incarnation;
+        self.pulse.see(liveness_report.seen, env.speaker);
+        if liveness_report.standing().is_some() {
             let cold = self.cold_mut();
-            cold.accusation = account.accusation;
-            cold.replaced = account.replaced;
+            cold.accusation = liveness_report.accusation;
+            cold.replaced = liveness_report.replaced;
         }
     }
 
@@ -482,17 +482,17 @@ impl Peer {
             && self.pulse.last_seen() > LastSeen::at(self.since + config.longest_farewell())
     }
 
-    /// Returns the peer's standing against a challenger.
+    /// Returns the peer's standing against a claimant.
     pub(super) fn standing<'a>(&self, id: &'a NodeId, env: &Env<'_>) -> Standing<'a> {
         let proof = self.proof.in_force(env.active, env.detector.max_interval());
-        // A new holder gets time for the heartbeats that make it live.
+        // A new current run gets time for the heartbeats that make it live.
         let beats = self.is_new(env) || (self.is_alive(env) && self.liveness() != Liveness::Left);
         Standing { id, run: self.run, beats, seen: self.pulse.last_seen(), proof }
     }
 
     /// Returns whether the peer was never live, but has not held its name for long enough to count as silent.
     fn is_new(&self, env: &Env<'_>) -> bool {
-        // Both times are needed: `first_heard` alone would count the peer's time as a challenger, and `since` alone
+        // Both times are needed: `first_heard` alone would count the peer's time as a claimant, and `since` alone
         // would count a pause of this process.
         let has_had_time = env.detector.is_long_after(self.pulse.first_heard(), env.active)
             && env.detector.is_long_after(self.since, env.now);
@@ -523,7 +523,7 @@ impl Peer {
     ///
     /// Protocol: `grace-start`.
     pub(super) fn date_farewell(&mut self, informed_at: LastSeen) {
-        let left_at = match (self.liveness(), self.account().standing()) {
+        let left_at = match (self.liveness(), self.liveness_report().standing()) {
             (Liveness::Left, _) | (Liveness::Dead, None) => return,
             // A node that missed a farewell may find the member silent much later.
             (_, Some(accusation)) => accusation.silent_since.min(informed_at),
@@ -537,7 +537,7 @@ impl Peer {
     pub(crate) fn gone_for(&self, now: Instant) -> Duration {
         let ended_at = match self.liveness() {
             Liveness::Left => self.cold().and_then(|cold| cold.left_at),
-            _ => self.account().standing().map(|accusation| accusation.silent_since),
+            _ => self.liveness_report().standing().map(|accusation| accusation.silent_since),
         };
         let seen = self.pulse.last_seen();
         ended_at.map_or(seen, |ended_at| ended_at.max(seen)).silence(now)
@@ -550,7 +550,7 @@ impl Peer {
 
     /// Returns the suspicion level. If probes decide liveness, this is 0 for a live peer and the strength of the
     /// evidence for a suspect.
-    pub(crate) fn phi(&self, active: Instant, detector: &Detector) -> Option<f64> {
+    pub(crate) fn phi(&self, active: Instant, detector: &PhiDetector) -> Option<f64> {
         if !self.pulse.is_by_verdict() {
             return self.pulse.phi(active, detector);
         }
@@ -565,7 +565,7 @@ impl Peer {
 
     /// Returns whether the peer is live but its phi is above two thirds of the threshold, or one third if it has a
     /// farewell. It will soon be declared dead, or its farewell believed.
-    pub(crate) fn is_overdue(&self, active: Instant, detector: &Detector) -> bool {
+    pub(crate) fn is_overdue(&self, active: Instant, detector: &PhiDetector) -> bool {
         let fraction = if self.is_leaving() { 1.0 / 3.0 } else { 2.0 / 3.0 };
         self.liveness() == Liveness::Live
             && self.phi(active, detector).is_some_and(|phi| phi > detector.phi_threshold() * fraction)

@@ -76,9 +76,9 @@ impl Peers {
         self.sorted.reserve_exact(more);
     }
 
-    /// Returns the position of the holder of `name`.
+    /// Returns the position of the current run of `name`.
     #[inline]
-    pub(super) fn holder(&self, name: &[u8]) -> Option<usize> {
+    pub(super) fn current_run(&self, name: &[u8]) -> Option<usize> {
         self.peers.get_index_of(&Name(name))
     }
 
@@ -112,7 +112,7 @@ impl Peers {
 
     /// Appends a peer. No other peer may have its name.
     fn push(&mut self, id: NodeId, peer: Peer) {
-        debug_assert!(self.holder(id.name_bytes()).is_none(), "a name has one holder");
+        debug_assert!(self.current_run(id.name_bytes()).is_none(), "a name has one current run");
         if self.peers.len() == self.peers.capacity() {
             // The default is to double, but this table is most of a node's memory in a large cluster.
             self.reserve(self.peers.len() / 8 + 4);

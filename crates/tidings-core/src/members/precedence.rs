@@ -1,8 +1,9 @@
-//! Decides which of two runs with the same name counts.
+//! Decides which of two processes with the same name counts as the member.
 //!
-//! For each name, one run counts, called the *holder*. Any other run of that name is a *challenger* and is ignored
-//! until this rule lets it replace the holder. The rule considers who reports the challenger, and whether the holder
-//! is still alive.
+//! A member restarts, and reports about its old and its new process arrive in any order. Or two hosts use one name by
+//! mistake. Each process is a *run*: this node lists the *current run*, and ignores the other, the *claimant*, until
+//! this rule lets it take over. The rule considers who reports the claimant, and whether the current run is still
+//! alive.
 //!
 //! Runs are ordered by one rule, [`is_dated_since`]; see "Runs of a name" in docs/protocol.md. [`weigh`] and [`rule`]
 //! decide the rest: runs overlap in deploys and conflicts, and aiocluster's relays give no dates.
@@ -37,7 +38,7 @@ impl Provenance {
     }
 }
 
-/// What is known about the holder or the challenger.
+/// What is known about the current run or the claimant.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Standing<'a> {
     pub(super) id: &'a NodeId,
@@ -49,25 +50,26 @@ pub(super) struct Standing<'a> {
     pub(super) proof: Option<Proof>,
 }
 
-/// The history of the contest between holder and challenger.
+/// The history of the contest between current run and claimant.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct History {
-    /// The challenger held the name before, and the holder has taken its place.
+    /// The claimant held the name before, and the current run has taken its place.
     pub(super) was_replaced: bool,
-    /// Other nodes report the holder as replaced, or heartbeats decide and the holder is still listed as live. To wait
-    /// for a better age of the challenger would then report the death of a member that has only restarted or moved.
+    /// Other nodes report the current run as replaced, or heartbeats decide and the current run is still listed as
+    /// live. To wait for a better age of the claimant would then report the death of a member that has only restarted
+    /// or moved.
     pub(super) is_successor_expected: bool,
-    /// Probes decide the challenger's liveness, so no heartbeats are relayed and no votes are cast.
+    /// Probes decide the claimant's liveness, so no heartbeats are relayed and no votes are cast.
     pub(super) is_by_verdict: bool,
-    /// The challenger has kept showing signs of life for a long time.
+    /// The claimant has kept showing signs of life for a long time.
     pub(super) has_stayed_alive: bool,
     /// Both runs have kept showing signs of life for a long time.
     pub(super) both_stayed_alive: bool,
     /// The two runs are known to be in conflict.
     pub(super) is_conflict_known: bool,
-    /// More members vote for the challenger than for the holder.
+    /// More members vote for the claimant than for the current run.
     pub(super) has_majority: bool,
-    /// The holder is accused, and only nodes with the cluster's key can prove themselves.
+    /// The current run is accused, and only nodes with the cluster's key can prove themselves.
     pub(super) is_suspect_under_key: bool,
     /// Only nodes with the cluster's key can call, and this node cannot afford to dial each caller that has restarted.
     pub(super) believes_callers: bool,
@@ -76,17 +78,17 @@ pub(super) struct History {
 /// The decision about a name that two runs claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ruling {
-    /// The holder keeps the name.
+    /// The current run keeps the name.
     Holds,
-    /// The challenger replaces the holder.
+    /// The claimant replaces the current run.
     Yields,
 }
 
 /// Returns whether `report` shows that its run was alive at `first_heard` (in active time) or later, even if it was
 /// produced at the earliest possible instant.
 ///
-/// The holder had started when this node first heard of it. So a challenger that passes did not end before the holder
-/// began, whatever the clocks and addresses. A pause of this process only makes a report seem older.
+/// The current run had started when this node first heard of it. So a claimant that passes did not end before the
+/// current run began, whatever the clocks and addresses. A pause of this process only makes a report seem older.
 ///
 /// Protocol: `dated-proof`.
 pub(super) fn is_dated_since(env: &Env<'_>, report: &NodeReport<'_>, first_heard: Instant) -> bool {
@@ -98,70 +100,71 @@ pub(super) fn is_dated_since(env: &Env<'_>, report: &NodeReport<'_>, first_heard
     age <= env.active.saturating_duration_since(first_heard)
 }
 
-/// Returns the challenger's standing, without signs of life and proof if those may stem from a run that has ended.
+/// Returns the claimant's standing, without signs of life and proof if those may stem from a run that has ended.
 ///
-/// A run that overlapped with the holder may have ended first, and nobody probes a challenger. So hearsay counts only
-/// if the challenger was seen after the holder, unless a successor is expected. If probes decide, a former holder must
-/// have been seen later even if it has a proof.
+/// A run that overlapped with the current run may have ended first, and nobody probes a claimant. So a second-hand
+/// report counts only if the claimant was seen after the current run, unless a successor is expected. If probes decide,
+/// a replaced run must have been seen later even if it has a proof.
 ///
 /// Protocol: `overlapping-runs`.
-pub(super) fn weigh<'a>(holder: Standing<'_>, challenger: Standing<'a>, history: History) -> Standing<'a> {
-    let is_mere_hearsay = challenger.proof.is_none() && !history.is_successor_expected;
-    let must_outlast = is_mere_hearsay || (history.was_replaced && history.is_by_verdict);
-    if must_outlast && challenger.seen <= holder.seen {
-        return Standing { beats: false, proof: None, ..challenger };
+pub(super) fn weigh<'a>(current: Standing<'_>, claimant: Standing<'a>, history: History) -> Standing<'a> {
+    let is_second_hand = claimant.proof.is_none() && !history.is_successor_expected;
+    let must_outlast = is_second_hand || (history.was_replaced && history.is_by_verdict);
+    if must_outlast && claimant.seen <= current.seen {
+        return Standing { beats: false, proof: None, ..claimant };
     }
-    challenger
+    claimant
 }
 
-/// Decides whether the challenger replaces the holder, given its standing from [`weigh`].
+/// Decides whether the claimant replaces the current run, given its standing from [`weigh`].
 ///
-/// - A challenger that shows no signs of life and has not proved itself never wins.
-/// - A silent holder loses to any running challenger. A former holder without proof must first stay alive for a long
+/// - A claimant that shows no signs of life and has not proved itself never wins.
+/// - A silent current run loses to any running claimant. A replaced run without proof must first stay alive for a long
 ///   time, because its last heartbeats may still be in transit. So must an earlier generation, if heartbeats decide.
-/// - A live holder never loses to hearsay. It loses to an answer at its own address (so it is no longer there), to a
-///   later run with a certificate, or to a stronger proof than its own. Any proof beats hearsay. Under a key, a
-///   suspect loses to any later run that has proved itself, and a CPU-starved node needs no proof of a
-///   [restart](is_restart).
-/// - If both have proved themselves, a former holder wins only if it is the later run, so that two processes behind one
+/// - A live current run never loses to a second-hand report. It loses to an answer at its own address (so it is no
+///   longer there), to a later run with a certificate, or to a stronger proof than its own. Any proof beats a
+///   second-hand report. Under a key, a suspect loses to any later run that has proved itself, and a CPU-starved node
+///   needs no proof of a [restart](is_restart).
+/// - If both have proved themselves, a replaced run wins only if it is the later run, so that two processes behind one
 ///   address do not alternate. At two addresses without certificates the majority decides, because anybody can answer
 ///   under any name at an address of their own. A run that was voted out needs a majority to return.
 ///
 /// Protocol: `precedence`, `replacement`.
-pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: History) -> Ruling {
+pub(super) fn rule(current: Standing<'_>, claimant: Standing<'_>, history: History) -> Ruling {
     let yields = |yields| if yields { Ruling::Yields } else { Ruling::Holds };
-    let proof = challenger.proof.filter(|proof| *proof > Proof::Presence);
-    if proof.is_none() && !challenger.beats {
+    let proof = claimant.proof.filter(|proof| *proof > Proof::Presence);
+    if proof.is_none() && !claimant.beats {
         return Ruling::Holds;
     }
 
-    if !holder.beats {
-        let is_earlier = challenger.id.generation_id() < holder.id.generation_id();
+    if !current.beats {
+        let is_earlier = claimant.id.generation_id() < current.id.generation_id();
         let may_have_ended = history.was_replaced || (is_earlier && !history.is_by_verdict);
         return yields(!may_have_ended || history.has_stayed_alive || proof.is_some());
     }
 
-    let Some(proof) = proof else { return yields(history.believes_callers && is_restart(holder, challenger, history)) };
-    let is_there_instead = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
+    let Some(proof) = proof else { return yields(history.believes_callers && is_restart(current, claimant, history)) };
+    let is_there_instead = claimant.id.gossip_advertise_addr() == current.id.gossip_advertise_addr();
     let is_up_to_votes =
         history.is_conflict_known && !history.is_by_verdict && !is_there_instead && proof != Proof::Certificate;
-    if history.was_replaced && holder.proof > Some(Proof::Presence) && !is_up_to_votes {
-        return yields(is_later(challenger, holder));
+    if history.was_replaced && current.proof > Some(Proof::Presence) && !is_up_to_votes {
+        return yields(is_later(claimant, current));
     }
 
-    let is_better = Some(proof) > holder.proof.filter(|proof| *proof > Proof::Presence);
-    let is_successor = (proof == Proof::Certificate || history.is_suspect_under_key) && is_later(challenger, holder);
+    let is_better = Some(proof) > current.proof.filter(|proof| *proof > Proof::Presence);
+    let is_successor = (proof == Proof::Certificate || history.is_suspect_under_key) && is_later(claimant, current);
     yields(is_there_instead || is_better || is_successor || (history.both_stayed_alive && history.has_majority))
 }
 
-/// Returns whether a challenger that has only called this node looks like the holder's restart, and would win the name
-/// by answering a dial. A member that has moved is no restart, and nor is a run that is known to overlap with the holder.
+/// Returns whether a claimant that has only called this node looks like the current run's restart, and would win the
+/// name by answering a dial. A member that has moved is no restart, and nor is a run that is known to overlap with the
+/// current run.
 ///
 /// Protocol: `restarted-caller`.
-fn is_restart(holder: Standing<'_>, challenger: Standing<'_>, history: History) -> bool {
-    let is_successor = challenger.id.generation_id() > holder.id.generation_id() && challenger.run != holder.run;
-    let has_called_last = challenger.proof.is_some() && challenger.seen > holder.seen;
-    let may_overlap = history.was_replaced || history.is_conflict_known || holder.proof > Some(Proof::Presence);
+fn is_restart(current: Standing<'_>, claimant: Standing<'_>, history: History) -> bool {
+    let is_successor = claimant.id.generation_id() > current.id.generation_id() && claimant.run != current.run;
+    let has_called_last = claimant.proof.is_some() && claimant.seen > current.seen;
+    let may_overlap = history.was_replaced || history.is_conflict_known || current.proof > Some(Proof::Presence);
     history.is_by_verdict && is_successor && has_called_last && !may_overlap
 }
 
@@ -198,13 +201,13 @@ mod tests {
     };
 
     #[test]
-    fn hearsay_never_replaces_a_heartbeating_run() {
-        let (holder, higher) = (at("a", 1), at("a", 9));
+    fn second_hand_report_never_replaces_a_heartbeating_run() {
+        let (current, higher) = (at("a", 1), at("a", 9));
         for history in [NEW, History { both_stayed_alive: true, has_majority: true, ..NEW }] {
             for proof in [None, Some(Proof::Presence)] {
-                let challenger = standing(&higher, true, proof);
-                assert_eq!(rule(standing(&holder, true, PROVED), challenger, history), Ruling::Holds);
-                assert_eq!(rule(standing(&holder, true, None), challenger, history), Ruling::Holds);
+                let claimant = standing(&higher, true, proof);
+                assert_eq!(rule(standing(&current, true, PROVED), claimant, history), Ruling::Holds);
+                assert_eq!(rule(standing(&current, true, None), claimant, history), Ruling::Holds);
             }
         }
     }
@@ -212,8 +215,8 @@ mod tests {
     #[test]
     fn run_answering_at_the_address_wins_regardless_of_generation() {
         for generation in [1, 9] {
-            let (holder, challenger) = (at("a", 5), at("a", generation));
-            let ruling = rule(standing(&holder, true, PROVED), standing(&challenger, false, PROVED), NEW);
+            let (current, claimant) = (at("a", 5), at("a", generation));
+            let ruling = rule(standing(&current, true, PROVED), standing(&claimant, false, PROVED), NEW);
             assert_eq!(ruling, Ruling::Yields);
         }
     }
@@ -227,49 +230,53 @@ mod tests {
     }
 
     #[test]
-    fn challenger_elsewhere_needs_a_majority_against_a_proven_holder() {
-        let (holder, elsewhere) = (at("a", 1), at("b", 9));
-        let challenger = standing(&elsewhere, true, PROVED);
-        assert_eq!(rule(standing(&holder, true, PROVED), challenger, NEW), Ruling::Holds);
-        assert_eq!(rule(standing(&holder, true, None), challenger, NEW), Ruling::Yields, "hearsay alone held it");
+    fn claimant_elsewhere_needs_a_majority_against_a_proven_current_run() {
+        let (current, elsewhere) = (at("a", 1), at("b", 9));
+        let claimant = standing(&elsewhere, true, PROVED);
+        assert_eq!(rule(standing(&current, true, PROVED), claimant, NEW), Ruling::Holds);
+        assert_eq!(
+            rule(standing(&current, true, None), claimant, NEW),
+            Ruling::Yields,
+            "a second-hand report alone held it"
+        );
         let long = History { both_stayed_alive: true, ..NEW };
-        assert_eq!(rule(standing(&holder, true, PROVED), challenger, long), Ruling::Holds);
+        assert_eq!(rule(standing(&current, true, PROVED), claimant, long), Ruling::Holds);
         let majority = History { has_majority: true, ..long };
-        assert_eq!(rule(standing(&holder, true, PROVED), challenger, majority), Ruling::Yields);
+        assert_eq!(rule(standing(&current, true, PROVED), claimant, majority), Ruling::Yields);
     }
 
     #[test]
     fn certified_later_run_wins_at_any_address() {
-        let (holder, later, earlier) = (at("a", 5), at("b", 6), at("c", 4));
+        let (current, later, earlier) = (at("a", 5), at("b", 6), at("c", 4));
         let certified = Some(Proof::Certificate);
-        let ruling = |id| rule(standing(&holder, true, certified), standing(id, true, certified), NEW);
+        let ruling = |id| rule(standing(&current, true, certified), standing(id, true, certified), NEW);
         assert_eq!((ruling(&later), ruling(&earlier)), (Ruling::Yields, Ruling::Holds));
     }
 
     #[test]
-    fn silent_run_yields_to_an_active_challenger() {
-        let (holder, other) = (at("a", 5), at("b", 9));
-        let ruling = |beats, proof| rule(standing(&holder, false, PROVED), standing(&other, beats, proof), NEW);
+    fn silent_run_yields_to_an_active_claimant() {
+        let (current, other) = (at("a", 5), at("b", 9));
+        let ruling = |beats, proof| rule(standing(&current, false, PROVED), standing(&other, beats, proof), NEW);
         assert_eq!((ruling(true, None), ruling(false, PROVED)), (Ruling::Yields, Ruling::Yields));
         assert_eq!((ruling(false, None), ruling(false, Some(Proof::Presence))), (Ruling::Holds, Ruling::Holds));
     }
 
     #[test]
     fn late_heartbeats_do_not_restore_a_replaced_run() {
-        let (holder, replaced) = (at("a", 2), at("a", 1));
+        let (current, replaced) = (at("a", 2), at("a", 1));
         let history = History { was_replaced: true, ..NEW };
         let stragglers = standing(&replaced, true, None);
-        assert_eq!(rule(standing(&holder, false, None), stragglers, history), Ruling::Holds);
+        assert_eq!(rule(standing(&current, false, None), stragglers, history), Ruling::Holds);
         let long = History { has_stayed_alive: true, ..history };
-        assert_eq!(rule(standing(&holder, false, None), stragglers, long), Ruling::Yields);
+        assert_eq!(rule(standing(&current, false, None), stragglers, long), Ruling::Yields);
     }
 
     #[test]
-    fn relayed_challenger_wins_if_newer_or_a_named_successor() {
-        let (holder, rival) = (at("a", 2), at("a", 3));
+    fn relayed_claimant_wins_if_newer_or_a_named_successor() {
+        let (current, rival) = (at("a", 2), at("a", 3));
         let beats = |seen, history| {
-            let challenger = Standing { seen: LastSeen::at(secs(seen)), ..standing(&rival, true, None) };
-            weigh(standing(&holder, false, None), challenger, history).beats
+            let claimant = Standing { seen: LastSeen::at(secs(seen)), ..standing(&rival, true, None) };
+            weigh(standing(&current, false, None), claimant, history).beats
         };
         let probed = History { is_by_verdict: true, ..NEW };
         for history in [NEW, probed] {

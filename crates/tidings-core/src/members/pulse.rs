@@ -4,9 +4,9 @@ use core::time::Duration;
 
 use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, LastSeen};
-use crate::config::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
+use crate::config::limits::{SECOND_HAND_STEP, SECOND_HAND_STEP_PER_SEC};
 use crate::members::{Env, NodeReport};
-use crate::suspicion::{Detector, HeartbeatWindow};
+use crate::suspicion::{HeartbeatWindow, PhiDetector};
 
 /// The signs of life of one run.
 #[derive(Clone, Debug)]
@@ -51,8 +51,8 @@ impl Pulse {
         }
     }
 
-    /// Applies a report. Hearsay can only raise the heartbeat, and only within limits; the node's own proved word can
-    /// also lower it.
+    /// Applies a report. A second-hand report can only raise the heartbeat, and only within limits; the node's own
+    /// proved word can also lower it.
     pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> LifeSign {
         let is_proved = report.provenance.is_proved();
         let ahead = report.heartbeat.saturating_sub(self.heartbeat);
@@ -60,7 +60,7 @@ impl Pulse {
         let is_beat = ahead > 0 || is_reset;
         // The tidings dialect relays no heartbeats, so a known node may have none yet.
         let is_first = self.heartbeat == 0;
-        if ahead > HEARSAY_STEP && !is_proved && !is_first && ahead > self.believable_step(env.active) {
+        if ahead > SECOND_HAND_STEP && !is_proved && !is_first && ahead > self.believable_step(env.active) {
             env.stats.versions_refused += 1;
             return LifeSign::Doubtful;
         }
@@ -86,7 +86,7 @@ impl Pulse {
     fn believable_step(&self, active: Instant) -> u64 {
         let since = self.window.last_heartbeat().unwrap_or(self.first_heard);
         let secs = active.saturating_duration_since(since).as_secs();
-        HEARSAY_STEP.saturating_add(HEARSAY_STEP_PER_SEC.saturating_mul(secs))
+        SECOND_HAND_STEP.saturating_add(SECOND_HAND_STEP_PER_SEC.saturating_mul(secs))
     }
 
     /// Returns the highest heartbeat heard of.
@@ -109,7 +109,7 @@ impl Pulse {
         self.last_seen.silence(now)
     }
 
-    pub(crate) fn phi(&self, active: Instant, detector: &Detector) -> Option<f64> {
+    pub(crate) fn phi(&self, active: Instant, detector: &PhiDetector) -> Option<f64> {
         // If probes decide liveness, heartbeats arrive only when this node happens to meet the peer, and mean nothing.
         if self.is_by_verdict() { None } else { self.window.phi(active, detector) }
     }

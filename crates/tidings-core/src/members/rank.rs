@@ -10,7 +10,7 @@ pub(crate) enum Rank {
     News,
     /// Live, without a recent heartbeat.
     Live,
-    /// Recently died or left, or is a challenger.
+    /// Recently died or left, or is a claimant.
     Suspect,
     /// Ended long ago, or was never live here.
     Rest,

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use crate::basics::id::{NodeId, Run};
 use crate::basics::time::{Instant, LastSeen};
-use crate::config::limits::HEARSAY_STEP;
+use crate::config::limits::SECOND_HAND_STEP;
 use crate::members::precedence::Provenance;
 
 /// What a sender says about one node, without its key-values.
@@ -74,7 +74,7 @@ impl NodeReport<'_> {
     /// Returns whether the node itself states a heartbeat so far below `known` that `known` must have been forged. Its
     /// message may be overtaken by a later, relayed heartbeat, but never by this much.
     pub(super) fn disproves(&self, known: u64) -> bool {
-        matches!(self.provenance, Provenance::Own(_)) && known.saturating_sub(self.heartbeat) > HEARSAY_STEP
+        matches!(self.provenance, Provenance::Own(_)) && known.saturating_sub(self.heartbeat) > SECOND_HAND_STEP
     }
 
     /// Returns the report about a run that returns, with the heartbeat that is remembered of it. A relay may carry

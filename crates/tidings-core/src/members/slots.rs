@@ -1,5 +1,7 @@
-//! Assigns the limited slots among the members. Most are for nodes that have been live here, few for those known
-//! only by hearsay.
+//! Assigns the limited slots of the member table.
+//!
+//! A faulty peer can report any number of members that do not exist. So most slots are for nodes that have been live
+//! here, and few for those that are known only second-hand.
 //!
 //! Protocol: `member-slots`.
 
@@ -79,7 +81,8 @@ impl Members {
     ///
     /// A host that has reported fewer unproven nodes than another takes a slot from that one, so no host can fill all
     /// slots. If no host has clearly more, the oldest node is the candidate. A newcomer that `spoke` itself evicts it
-    /// if it was known only by hearsay or for longer than `max_interval`; any other newcomer only if both hold.
+    /// if it was known only by second-hand reports or for longer than `max_interval`; any other newcomer only if both
+    /// hold.
     fn vacate_slot(&mut self, env: &Env<'_>, spoke: bool) -> Option<usize> {
         let position = match self.unproven.first_of_larger(env.source) {
             Some(position) => position,

@@ -10,13 +10,13 @@ use crate::basics::id::Address;
 use crate::basics::identity::Proof;
 use crate::basics::time::LastSeen;
 use crate::config::FailureDetectorConfig;
-use crate::config::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
+use crate::config::limits::{SECOND_HAND_STEP, SECOND_HAND_STEP_PER_SEC};
 use crate::config::settings::ReportedSettings;
 use crate::dialect::aiocluster::Sender;
 use crate::dialect::aiocluster::unmarked::claim_of;
 use crate::members::ForgetError;
 use crate::reconcile::NodeDelta;
-use crate::suspicion::{Account, Accusation, Accuser};
+use crate::suspicion::{Accusation, Accuser, LivenessReport};
 use crate::testing::{config, deleted, entry, hear, hear_from, id, run, secs, sender, set, told};
 use crate::wire::aiocluster::NodeDigest;
 
@@ -54,7 +54,7 @@ impl World {
 
     fn env(&mut self) -> (&mut Members, Env<'_>) {
         let World { members, config, events, stats, now, paused, host, speaker } = self;
-        let (detector, source) = (Detector::new(config, 0.0), Source::of_host(1, host));
+        let (detector, source) = (PhiDetector::new(config, 0.0), Source::of_host(1, host));
         let speaker = speaker.as_ref();
         (
             members,
@@ -84,9 +84,9 @@ impl World {
         let silent_since = LastSeen::at(self.now - Duration::from_secs(4));
         let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone: false, port_refuses: false };
         let (members, mut env) = self.env();
-        let Some(account) = members.get(id).map(Peer::account) else { return };
-        let accusation = Some(Accusation::new(account.incarnation, silent_since, LastSeen::at(env.now)));
-        members.hear_account(&mut env, id, Account { accusation, ..account }, Some(by));
+        let Some(liveness_report) = members.get(id).map(Peer::liveness_report) else { return };
+        let accusation = Some(Accusation::new(liveness_report.incarnation, silent_since, LastSeen::at(env.now)));
+        members.hear_liveness(&mut env, id, LivenessReport { accusation, ..liveness_report }, Some(by));
     }
 
     fn hear(&mut self, entry: &NodeDigest) {
@@ -164,7 +164,7 @@ impl World {
     }
 
     fn in_question(&self) -> impl Iterator<Item = &Address> {
-        let detector = Detector::new(&self.config, 0.0);
+        let detector = PhiDetector::new(&self.config, 0.0);
         self.members.in_question(self.now - self.paused, detector, self.config.max_interval()).map(|(to, _)| to)
     }
 

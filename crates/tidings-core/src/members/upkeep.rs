@@ -19,11 +19,11 @@ impl Members {
         }
 
         let may_be_succeeded = self.change(position, |id, peer| {
-            if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
+            if peer.pulse.is_by_verdict() && peer.liveness_report().standing().is_none() {
                 peer.conclude(env, id, Finding::Cleared);
             }
             let may_yield = !peer.is_alive(env) || peer.is_suspect_under_key(env);
-            may_yield && peer.liveness() == Liveness::Live && peer.challenger().is_some()
+            may_yield && peer.liveness() == Liveness::Live && peer.claimant().is_some()
         });
         // It is not a death if the node has moved to a new id or restarted.
         if may_be_succeeded == Some(true) && self.settle(env, position) {
@@ -114,10 +114,10 @@ impl Members {
         self.ended.expire(env);
     }
 
-    /// Refreshes the node at `position` and its challenger. Returns its id if it should be forgotten.
+    /// Refreshes the node at `position` and its claimant. Returns its id if it should be forgotten.
     fn sweep(&mut self, env: &mut Env<'_>, position: usize) -> Option<NodeId> {
         self.refresh(env, position);
-        self.refresh_challenger(env, position);
+        self.refresh_claimant(env, position);
         let (id, peer) = self.peers.at(position)?;
         if peer.is_over(env) { Some(id.clone()) } else { None }
     }
@@ -132,11 +132,11 @@ impl Members {
         }
     }
 
-    /// Weighs the challenger of the node at `position` again, or drops it if it is spent. Without a challenger, the
+    /// Weighs the claimant of the node at `position` again, or drops it if it is spent. Without a claimant, the
     /// name's conflict ends.
-    fn refresh_challenger(&mut self, env: &mut Env<'_>, position: usize) {
+    fn refresh_claimant(&mut self, env: &mut Env<'_>, position: usize) {
         let Some((id, peer)) = self.peers.at(position) else { return };
-        let is_spent = peer.challenger().map(|challenger| challenger.is_spent(env));
+        let is_spent = peer.claimant().map(|claimant| claimant.is_spent(env));
         if is_spent == Some(false) {
             self.settle(env, position);
             return;
@@ -145,7 +145,7 @@ impl Members {
             self.conflicts.remove(id);
         }
         if is_spent.is_some() {
-            self.change(position, |_, peer| peer.take_challenger());
+            self.change(position, |_, peer| peer.take_claimant());
             self.note(env, position);
         }
     }

@@ -4,7 +4,7 @@ use crate::basics::id::NodeId;
 use crate::members::peer::Finding;
 use crate::members::{Env, Members};
 use crate::suspicion::evidence::{Evidence, Grounds};
-use crate::suspicion::{Account, Accuser};
+use crate::suspicion::{Accuser, LivenessReport};
 
 impl Members {
     /// Returns a member's position in the table.
@@ -12,12 +12,18 @@ impl Members {
         self.peers.position(id)
     }
 
-    /// Merges an account of a member. `by` is the accuser, if this is an accusation. A live member becomes suspect only
-    /// if no accusation stood before, and the new one has an accuser.
-    pub(crate) fn hear_account(&mut self, env: &mut Env<'_>, id: &NodeId, reported: Account, by: Option<Accuser<'_>>) {
+    /// Merges a liveness report of a member. `by` is the accuser, if this is an accusation. A live member becomes
+    /// suspect only if no accusation stood before, and the new one has an accuser.
+    pub(crate) fn hear_liveness(
+        &mut self,
+        env: &mut Env<'_>,
+        id: &NodeId,
+        reported: LivenessReport,
+        by: Option<Accuser<'_>>,
+    ) {
         let Some(position) = self.peers.position(id) else { return };
         self.change(position, |id, peer| {
-            let was_accused = peer.account().standing().is_some();
+            let was_accused = peer.liveness_report().standing().is_some();
             peer.merge(env, reported);
             if was_accused && by.is_some_and(|by| by.port_refuses) {
                 peer.amend_evidence(|evidence| evidence.port_refuses = true);
@@ -25,11 +31,11 @@ impl Members {
 
             // A replaced run is not reported as suspect. Users are told once its successor is known here, or once it is
             // declared dead.
-            let account = peer.account();
-            if was_accused || account.is_replaced() {
+            let liveness_report = peer.liveness_report();
+            if was_accused || liveness_report.is_replaced() {
                 return;
             }
-            let Some(accusation) = account.standing() else { return };
+            let Some(accusation) = liveness_report.standing() else { return };
             let Some(by) = by else { return };
 
             let silent_for = accusation.silent_since.silence(env.now);

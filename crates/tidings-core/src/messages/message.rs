@@ -12,8 +12,8 @@ use crate::basics::time::Instant;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Message {
-    /// The sender. Without TLS, the sender's identity is not proven. For broadcasts and queries, it is hearsay from
-    /// other members.
+    /// The sender. Without TLS, the sender's identity is not proven. For broadcasts and queries, it is a second-hand
+    /// report from other members.
     pub from: NodeId,
     /// The content.
     pub body: Bytes,

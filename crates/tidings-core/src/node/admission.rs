@@ -95,7 +95,8 @@ impl Node {
         }
         let members = &self.knowledge.members;
         let is_known = members.at(dialled).any(|(_, peer)| !peer.has_ended());
-        let is_named = members.holder(got.name()).is_some_and(|holder| holder.gossip_advertise_addr() == dialled);
+        let is_named =
+            members.current_run(got.name()).is_some_and(|current| current.gossip_advertise_addr() == dialled);
         is_known && !is_named
     }
 

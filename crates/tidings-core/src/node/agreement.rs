@@ -25,7 +25,7 @@ use crate::wire::tidings::{Kind, Message, Versions};
 
 /// The sender of a claim about the dialect. The claim was written at `written`, or up to `transit` earlier.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Claimant<'a> {
+pub(super) struct ClaimSender<'a> {
     pub(super) id: &'a NodeId,
     pub(super) proof: Proof,
     pub(super) written: Instant,
@@ -43,12 +43,12 @@ impl Node {
     /// Returns whether this node changed its dialect.
     ///
     /// Protocol: `proved-switch`.
-    pub(super) fn hear_claim(&mut self, at: Moment, from: Claimant<'_>, claim: Option<DialectClaim>) -> bool {
+    pub(super) fn hear_claim(&mut self, at: Moment, from: ClaimSender<'_>, claim: Option<DialectClaim>) -> bool {
         if self.config().dialect.is_some() {
             return false;
         }
 
-        let Claimant { id, proof, written, transit } = from;
+        let ClaimSender { id, proof, written, transit } = from;
         let is_proved = matches!(proof, Proof::Address | Proof::Certificate);
         let agreement = &mut self.knowledge.agreement;
         let heard = match claim {
@@ -154,7 +154,7 @@ impl Node {
             let is_certified = self.identify(at, id, peer)?;
             let proof = self.admit(dialled, id, is_certified)?;
             self.exchanges.introduce(via, id);
-            let from = Claimant { id, proof, written: at.now, transit: Duration::ZERO };
+            let from = ClaimSender { id, proof, written: at.now, transit: Duration::ZERO };
             self.hear_claim(at, from, Some(claim));
         }
 

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::Node;
-use super::agreement::Claimant;
+use super::agreement::ClaimSender;
 use super::packet::Incoming;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::identity::Proof;
@@ -109,7 +109,7 @@ impl Node {
     fn take_syn(&mut self, at: Moment, header: Header, sender: Sender<'_>, received: ReceivedDigest<'_>) -> Reply {
         let Header { via, settings, dialect } = header;
         let Sender { id, protocol_revision, proof, written, transit, .. } = sender;
-        self.hear_claim(at, Claimant { id, proof, written, transit }, dialect);
+        self.hear_claim(at, ClaimSender { id, proof, written, transit }, dialect);
         self.exchanges.introduce(via, id);
         if self.tidings.is_some() && dialect.is_some() {
             // The sender has missed a change of dialect. The answer tells it so, and it dials again.
@@ -137,7 +137,7 @@ impl Node {
     ) -> Reply {
         let Sender { id, proof, written, transit, .. } = sender;
         self.backoff.answered(dialled);
-        self.hear_claim(at, Claimant { id, proof, written, transit }, dialect);
+        self.hear_claim(at, ClaimSender { id, proof, written, transit }, dialect);
         if self.tidings.is_some() && dialect.is_some() {
             return self.exchanges.complete(via, None, None);
         }

@@ -11,7 +11,7 @@ use crate::members::Peer;
 use crate::members::conflict::Conflict;
 use crate::state::{LEFT_KEY, NodeState, VersionedValue};
 use crate::status::snapshot::{Contact, Liveness, Member, Snapshot};
-use crate::suspicion::Detector;
+use crate::suspicion::PhiDetector;
 
 impl Node {
     /// Everything that this node knows at the moment. This sorts the members and builds a [`Member`] for each. Key-values
@@ -43,7 +43,7 @@ impl Node {
             return Some(self.as_member(now));
         }
         let members = &self.knowledge.members;
-        let (id, peer) = members.get_full(members.holder(name)?)?;
+        let (id, peer) = members.get_full(members.current_run(name)?)?;
         Some(self.view(now).member(id, peer))
     }
 
@@ -207,7 +207,7 @@ struct View<'a> {
     node: &'a Node,
     now: Instant,
     active: Instant,
-    detector: Detector,
+    detector: PhiDetector,
 }
 
 impl View<'_> {

@@ -114,7 +114,7 @@ impl Node {
     #[must_use]
     pub fn awaited_version(&self, name: &str) -> Option<u64> {
         let members = &self.knowledge.members;
-        let (id, peer) = members.get_full(members.holder(name)?)?;
+        let (id, peer) = members.get_full(members.current_run(name)?)?;
         let is_behind = peer.liveness() == Liveness::Live && peer.heard_version > peer.complete_version;
         (is_behind && !members.waits_for_capacity(id)).then_some(peer.heard_version)
     }

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::agreement::Claimant;
+use super::agreement::ClaimSender;
 use super::connections::pacing::{DatagramPlan, Opening};
 use super::connections::reuse::Pooled;
 use super::packet::Incoming;
@@ -90,7 +90,7 @@ impl Node {
         self.release_dials(at);
     }
 
-    /// Returns whether a proven member is at `address`. A failure there opens a case, so the address needs no backoff.
+    /// Returns whether a proven member is at `address`. A failure there starts probes, so the address needs no backoff.
     pub(super) fn failure_opens_case(&self, address: &Address) -> bool {
         self.tidings.is_some() && self.peer_at(address).is_some_and(|(_, peer)| peer.has_proved_itself())
     }
@@ -249,7 +249,7 @@ impl Node {
         let from = self.describe_sender(incoming, state, id, proof, message, versions);
 
         let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
-        if self.hear_claim(at, Claimant { id, proof, written: from.lived, transit: from.transit }, Some(claim)) {
+        if self.hear_claim(at, ClaimSender { id, proof, written: from.lived, transit: from.transit }, Some(claim)) {
             return Ok(self.exchanges.complete(via, None, None));
         }
 

@@ -1,4 +1,7 @@
-//! Decides when news is passed on: soon, but no faster than the links and the processor can bear.
+//! Decides when news is passed on.
+//!
+//! One change often brings others, and each wave of dials costs bytes and processor time. So news waits briefly for
+//! more, and waves come no faster than the links and the processor can bear.
 
 use core::time::Duration;
 

@@ -19,7 +19,7 @@ pub struct Stats {
     /// has not dialled from there. Seeds are not counted.
     pub dials_unproven: u64,
     /// Addresses that rounds skipped because earlier attempts failed and the next is not due yet. This includes
-    /// addresses known only by hearsay, which are skipped when too many of them have failed.
+    /// addresses known only by second-hand reports, which are skipped when too many of them have failed.
     pub dials_deferred: u64,
     /// Addresses that were not dialled because `dial_allowed` excludes them, or the node has to stay on loopback.
     pub dials_refused: u64,

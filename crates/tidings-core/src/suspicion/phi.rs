@@ -1,7 +1,7 @@
 //! The phi-accrual failure detector of aiocluster's dialect: measures a node's silence in multiples of its mean
 //! heartbeat interval.
 //!
-//! It follows "The φ Accrual Failure Detector" (Hayashibara et al., 2004) in aiocluster's simplified form: phi is the
+//! It follows "The φ Accrual Failure PhiDetector" (Hayashibara et al., 2004) in aiocluster's simplified form: phi is the
 //! time since the last heartbeat divided by the mean interval, without a logarithm, and the mean starts from a
 //! weighted prior. aiocluster stores the last 1,000 intervals, or 8 kB per peer. Here a sum and a count replace them:
 //! once the window is full, each new sample replaces one of average length, so old samples fade at the same rate.
@@ -19,7 +19,7 @@ use crate::config::Config;
 
 /// The detector's parameters at one moment: the settings, adjusted for this node's own health.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Detector {
+pub struct PhiDetector {
     phi_threshold: f64,
     window_size: u32,
     max_interval: Duration,
@@ -29,12 +29,12 @@ pub struct Detector {
     patience: f64,
 }
 
-impl Detector {
+impl PhiDetector {
     /// Creates a detector. `failure_ratio` is the fraction of this node's own exchanges that fail, from 0 to 1.
     #[must_use]
-    pub fn new(config: &Config, failure_ratio: f64) -> Detector {
+    pub fn new(config: &Config, failure_ratio: f64) -> PhiDetector {
         let settings = &config.failure_detector;
-        Detector {
+        PhiDetector {
             phi_threshold: settings.phi_threshold,
             window_size: settings.sampling_window_size,
             max_interval: config.max_interval(),
@@ -48,14 +48,14 @@ impl Detector {
     /// Adjusts the detector for a node whose incoming digests list only this share of the live nodes. As the others
     /// have to wait for their turn, all times grow by half of the missing factor, up to 16 times.
     #[must_use]
-    pub(crate) fn with_coverage(self, share: f64) -> Detector {
+    pub(crate) fn with_coverage(self, share: f64) -> PhiDetector {
         if share.is_nan() || share >= 1.0 {
             return self;
         }
         // Only half of the factor, because digests list nodes with a new heartbeat first.
         let longer = (0.5 + 0.5 / share).clamp(1.0, MAX_COVERAGE_FACTOR);
         let max_interval = Duration::try_from_secs_f64(self.max_interval.as_secs_f64() * longer);
-        Detector { patience: self.patience * longer, max_interval: max_interval.unwrap_or(Duration::MAX), ..self }
+        PhiDetector { patience: self.patience * longer, max_interval: max_interval.unwrap_or(Duration::MAX), ..self }
     }
 
     pub(crate) fn max_interval(&self) -> Duration {
@@ -93,7 +93,7 @@ impl HeartbeatWindow {
     ///
     /// The first heartbeat adds no sample. Neither does one after more than `max_interval`, because the node was
     /// away.
-    pub fn report_heartbeat(&mut self, now: Instant, detector: &Detector) {
+    pub fn report_heartbeat(&mut self, now: Instant, detector: &PhiDetector) {
         if let Some(last) = self.last_heartbeat() {
             if last > now {
                 return;
@@ -108,7 +108,7 @@ impl HeartbeatWindow {
     }
 
     /// Treats the node as having sent heartbeats until `until`, because it is known by other means to be alive.
-    pub(crate) fn expect_until(&mut self, until: Instant, detector: &Detector) {
+    pub(crate) fn expect_until(&mut self, until: Instant, detector: &PhiDetector) {
         let usual_secs = detector.prior_sum_secs / detector.prior_weight;
         let usual = Duration::try_from_secs_f64(usual_secs).unwrap_or(Duration::from_secs(1));
         *self = HeartbeatWindow { last: until, sum_secs: usual.as_secs_f32(), heartbeats: 2 };
@@ -125,7 +125,7 @@ impl HeartbeatWindow {
     }
 
     /// Returns whether the last heartbeat came more than `max_interval` after `at`.
-    pub(crate) fn has_beaten_long_after(&self, at: Instant, detector: &Detector) -> bool {
+    pub(crate) fn has_beaten_long_after(&self, at: Instant, detector: &PhiDetector) -> bool {
         self.last_heartbeat().is_some_and(|last| detector.is_long_after(at, last))
     }
 
@@ -147,7 +147,7 @@ impl HeartbeatWindow {
 
     /// Returns one unit of phi in seconds: the mean interval, including prior and patience. `None` before the first
     /// sample.
-    fn unit_secs(&self, detector: &Detector) -> Option<f64> {
+    fn unit_secs(&self, detector: &PhiDetector) -> Option<f64> {
         if self.samples() == 0 {
             return None;
         }
@@ -159,25 +159,25 @@ impl HeartbeatWindow {
 
     /// The suspicion level. `None` until two heartbeats have followed the first value.
     #[must_use]
-    pub fn phi(&self, now: Instant, detector: &Detector) -> Option<f64> {
+    pub fn phi(&self, now: Instant, detector: &PhiDetector) -> Option<f64> {
         let elapsed = now.saturating_duration_since(self.last_heartbeat()?).as_secs_f64();
         Some(elapsed / self.unit_secs(detector)?)
     }
 
     /// Whether phi is known and does not exceed the threshold.
     #[must_use]
-    pub fn is_alive(&self, now: Instant, detector: &Detector) -> bool {
+    pub fn is_alive(&self, now: Instant, detector: &PhiDetector) -> bool {
         self.phi(now, detector).is_some_and(|phi| phi <= detector.phi_threshold)
     }
 
     /// When phi will exceed the threshold if no more heartbeats arrive. `None` while phi is unknown.
     #[must_use]
-    pub fn suspect_at(&self, detector: &Detector) -> Option<Instant> {
+    pub fn suspect_at(&self, detector: &PhiDetector) -> Option<Instant> {
         self.exceeds_at(detector.phi_threshold, detector)
     }
 
     /// Returns when phi will exceed `phi` if no more heartbeats arrive. `None` while phi is unknown.
-    pub(crate) fn exceeds_at(&self, phi: f64, detector: &Detector) -> Option<Instant> {
+    pub(crate) fn exceeds_at(&self, phi: f64, detector: &PhiDetector) -> Option<Instant> {
         // A margin for rounding errors.
         const ROUNDING_MARGIN: Duration = Duration::from_micros(1);
         let silence = phi * self.unit_secs(detector)?;

@@ -1,4 +1,4 @@
-//! A peer brings many accusations at once, as one may after a cut. No refutation arrives as news.
+//! A peer brings many accusations at once, as one may after a partition. No refutation arrives as news.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -57,7 +57,7 @@ fn after_refutations_an_accusation_spreads_only_once_it_is_verified() {
     assert!(is_spread(&mut world));
 }
 
-/// The first peer brings an accusation from a cut of 20 s.
+/// The first peer brings an accusation from a partition of 20 s.
 fn accuse_long_ago(world: &mut World, accused: usize) {
     world.pass(Duration::from_secs(20));
     let peer = &world.peers[accused];

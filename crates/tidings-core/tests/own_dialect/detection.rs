@@ -251,7 +251,7 @@ fn death_is_gossiped_even_after_the_name_is_reused() {
         let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
         let (former, former_run) = (world.peers[1].id.clone(), world.peers[1].run);
         let successor = entry(&id("b", 2), Run::new(2).expect("the number of a run"), 0, LIVE);
-        // Nobody can dial the new run, so nothing but hearsay speaks for it.
+        // Nobody can dial the new run, so nothing but a second-hand report speaks for it.
         world.peers[1].is_silent = true;
         world.peers[0].says = vec![entry(&former, former_run, 0, SUSPECT)];
         world.call(0);

@@ -75,7 +75,7 @@ fn member_shows_its_most_recently_announced_settings() {
 
 /// It goes on answering for a while, and others tell of that.
 #[test]
-fn hearsay_does_not_revive_a_forgotten_leaver() {
+fn second_hand_report_does_not_revive_a_forgotten_leaver() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
     let (leaving, run) = (world.peers[1].id.clone(), world.peers[1].run);
     world.peers[1].farewell = Some(world.peers[1].farewell());

@@ -102,7 +102,7 @@ fn caller_timeout_doubles_whenever_it_called_others_instead() {
     }
 }
 
-/// A peer that hears this closes its case, and relies on the node to miss the member.
+/// A peer that hears this stops probing, and relies on the node to miss the member.
 #[test]
 fn node_requests_calls_only_from_members_it_cannot_dial() {
     let says_so = |world: &mut World| {
@@ -153,7 +153,7 @@ fn pass_with_refusals(world: &mut World, duration: Duration) {
     pass_and_keep(world, duration);
 }
 
-/// If the member lives behind a firewall, it calls one of these three, which can then end the case.
+/// If the member lives behind a firewall, it calls one of these three, which can then end the probing.
 #[test]
 fn refused_dial_immediately_tries_the_next_three_members() {
     let mut world = ring(20);
@@ -221,13 +221,13 @@ fn extra_time_from_false_verdict_survives_a_closed_port() {
 /// A member is declared dead on an accusation that slow relays have dated 10 s back. Then a peer says that it has this
 /// `status`. Returns its liveness after that.
 fn liveness_after_relayed_sign_of_life(port_refuses: bool, incarnation: u64, status: Status) -> Option<Liveness> {
-    let (mut world, member) = with_verdict_from_hearsay(port_refuses);
+    let (mut world, member) = with_verdict_from_second_hand_report(port_refuses);
     relay(&mut world, &[entry(&member.id, member.run, incarnation, status)]);
     liveness_of(&world, &member)
 }
 
 /// Returns a world whose node has just declared this member dead, on an accusation that relays have dated too early.
-fn with_verdict_from_hearsay(port_refuses: bool) -> (World, Peer) {
+fn with_verdict_from_second_hand_report(port_refuses: bool) -> (World, Peer) {
     let mut world = ring(6);
     let member = Peer::new(id("killed", 1), 9);
     let accused = Status::Suspect { silent_ms: 11_000, failed_ms: 10_000 };
@@ -266,7 +266,7 @@ fn old_relayed_sign_of_life_does_not_revive_a_dead_member() {
 #[test]
 fn late_result_of_a_probe_does_not_revive_a_dead_member() {
     for (age_ms, expected) in [(4_500, Liveness::Dead), (0, Liveness::Live)] {
-        let (mut world, member) = with_verdict_from_hearsay(true);
+        let (mut world, member) = with_verdict_from_second_hand_report(true);
         world.pass(ROUND * 2);
 
         let report = Some(Report { target: member.hash(), outcome: ProbeOutcome::Alive { age_ms } });

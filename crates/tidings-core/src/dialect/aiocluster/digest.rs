@@ -9,7 +9,7 @@ use crate::basics::time::{Instant, Moment, millis};
 use crate::config::Config;
 use crate::config::limits::MAX_VERSION;
 use crate::knowledge::Knowledge;
-use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Provenance, Rank, ReportedVersions};
+use crate::members::{Claimant, Env, Members, NodeReport, Peer, Provenance, Rank, ReportedVersions, UnlistedNode};
 use crate::reconcile::Known;
 use crate::status::event::EventKind;
 use crate::status::snapshot::Liveness;
@@ -52,12 +52,12 @@ fn silence_ms(silence: Duration) -> Option<u64> {
 }
 
 /// Builds the entry for a forgotten node, with the numbers that a Python relay showed for it.
-fn echo_entry(echo: Echo<'_>) -> NodeDigest {
+fn unlisted_entry(unlisted: UnlistedNode<'_>) -> NodeDigest {
     NodeDigest {
-        node_id: echo.id.clone(),
-        heartbeat: echo.heartbeat,
-        last_gc_version: echo.last_gc_version,
-        max_version: echo.max_version,
+        node_id: unlisted.id.clone(),
+        heartbeat: unlisted.heartbeat,
+        last_gc_version: unlisted.last_gc_version,
+        max_version: unlisted.max_version,
         complete_version: None,
         run: None,
         released_version: None,
@@ -192,18 +192,18 @@ impl<'a> EntryBuilder<'a> {
     }
 }
 
-/// Builds a challenger's entry. It shows the highest version heard of as held, so that peers do not send key-values
+/// Builds a claimant's entry. It shows the highest version heard of as held, so that peers do not send key-values
 /// that do not count yet.
-fn challenger_entry(challenger: &Challenger, at: Moment) -> NodeDigest {
+fn claimant_entry(claimant: &Claimant, at: Moment) -> NodeDigest {
     NodeDigest {
-        node_id: challenger.id().clone(),
-        heartbeat: challenger.pulse().heartbeat(),
+        node_id: claimant.id().clone(),
+        heartbeat: claimant.pulse().heartbeat(),
         last_gc_version: 0,
-        max_version: challenger.heard_version(),
+        max_version: claimant.heard_version(),
         complete_version: None,
-        run: challenger.run(),
+        run: claimant.run(),
         released_version: None,
-        silence_ms: silence_ms(challenger.pulse().silence(at.now)),
+        silence_ms: silence_ms(claimant.pulse().silence(at.now)),
     }
 }
 
@@ -224,7 +224,7 @@ impl Aiocluster {
 
     /// Returns the full digest for `reader`, or `None` if it exceeds `room`. It has this node's own entry and those of
     /// all listed members. A reader that has long been dead still gets its own entry, which it needs if it restarted
-    /// with the same generation. Challengers follow, and for a Python reader as many echoes as fit.
+    /// with the same generation. Claimants follow, and for a Python reader as many unlisted nodes as fit.
     pub(super) fn whole_digest(
         &self,
         knowledge: &mut Knowledge,
@@ -233,7 +233,7 @@ impl Aiocluster {
         room: usize,
     ) -> Option<EncodedDigest> {
         let own_entry = self.own_entry(knowledge);
-        let begin = knowledge.members.challengers_begin(&mut knowledge.random);
+        let begin = knowledge.members.claimants_begin(&mut knowledge.random);
         let (members, env) = knowledge.members(at);
         if members.listed_len() * MIN_ENTRY_LEN > room {
             return None;
@@ -241,7 +241,7 @@ impl Aiocluster {
 
         let builder = EntryBuilder::new(members, &env, reader);
         let mut digest = EncodedDigest::new(&own_entry, members.listed_len(), room);
-        env.stats.work.visit(members.listed_len() + members.challengers_looked_at());
+        env.stats.work.visit(members.listed_len() + members.claimants_looked_at());
         for (id, peer) in builder.unlisted_reader(members).chain(members.listed()) {
             digest.push(&builder.entry(id, peer));
             if digest.len() > room {
@@ -250,16 +250,16 @@ impl Aiocluster {
             }
         }
 
-        // Challengers must follow the holders of their names.
-        for challenger in members.challengers(&env, begin) {
-            digest.push(&challenger_entry(challenger, at));
+        // Claimants must follow the current runs of their names.
+        for claimant in members.claimants(&env, begin) {
+            digest.push(&claimant_entry(claimant, at));
         }
 
         if builder.is_for_python(members) {
-            let is_reader = |echo: &Echo<'_>| matches!(builder.reader, DigestRecipient::Node(node) if node == echo.id);
-            for echo in members.echoes().filter(|echo| !is_reader(echo)) {
+            let is_reader = |unlisted: &UnlistedNode<'_>| matches!(builder.reader, DigestRecipient::Node(node) if node == unlisted.id);
+            for unlisted in members.unlisted_nodes().filter(|unlisted| !is_reader(unlisted)) {
                 env.stats.work.visit(1);
-                if !digest.push_within(&echo_entry(echo), room) {
+                if !digest.push_within(&unlisted_entry(unlisted), room) {
                     break;
                 }
             }
@@ -291,20 +291,20 @@ impl Aiocluster {
             digest.push_within(&builder.entry(id, peer), room);
         }
 
-        let begin = members.challengers_begin(&mut random);
-        let mut challengers: Vec<_> =
-            members.challengers(&env, begin).map(|challenger| challenger_entry(challenger, at)).collect();
-        let count = members.listed_len() + challengers.len() + 1;
-        let mut looked_at = members.challengers_looked_at();
+        let begin = members.claimants_begin(&mut random);
+        let mut claimants: Vec<_> =
+            members.claimants(&env, begin).map(|claimant| claimant_entry(claimant, at)).collect();
+        let count = members.listed_len() + claimants.len() + 1;
+        let mut looked_at = members.claimants_looked_at();
 
         'full: for rank in Rank::ALL {
             let mut drawn = 0;
             let of_rank = members.ranked_len(rank);
             loop {
                 looked_at += 1;
-                let waiting = if rank == Rank::Suspect { challengers.len() } else { 0 };
+                let waiting = if rank == Rank::Suspect { claimants.len() } else { 0 };
                 let entry = if random.chance(waiting, of_rank - drawn + waiting) {
-                    challengers.swap_remove(random.index(waiting))
+                    claimants.swap_remove(random.index(waiting))
                 } else {
                     let Some((id, peer)) = members.draw(rank, drawn, &mut random) else { break };
                     drawn += 1;
@@ -387,7 +387,8 @@ impl Aiocluster {
                 }
                 // An entry about a former address of this process is about this node.
                 Subject::Reader | Subject::Stranger => {
-                    // After the holder of its name, this node is listed as a challenger, of which the sender holds nothing.
+                    // After the current run of its name, this node is listed as a claimant, of which the sender holds
+                    // nothing.
                     if is_name_taken && sender.is_marked() {
                         report.versions.complete = 0;
                     }

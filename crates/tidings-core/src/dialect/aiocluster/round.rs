@@ -10,10 +10,10 @@ use crate::members::{Members, Peer, VerifyReason};
 use crate::pacer::backoff::Backoff;
 use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
-use crate::suspicion::Detector;
+use crate::suspicion::PhiDetector;
 
-/// About this many nodes of the cluster dial a node in question per round, such as a challenger or the subject of
-/// implausible hearsay.
+/// About this many nodes of the cluster dial a node in question per round, such as a claimant or the subject of
+/// implausible second-hand reports.
 const VERIFYING_NODES: usize = 10;
 
 /// The most nodes in question that one round dials.
@@ -243,7 +243,7 @@ pub(crate) struct Dialling<'a> {
     /// The number of exchanges that earlier rounds opened and that are still open.
     pub(crate) hanging: usize,
     /// The detector that says which members have been silent for long.
-    pub(crate) detector: Detector,
+    pub(crate) detector: PhiDetector,
 }
 
 /// Drops random unproven addresses beyond the allowance, if the allowance is less than `wanted`.

@@ -14,7 +14,7 @@ use crate::basics::identity::Proof;
 use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::config::limits::{
-    HEARSAY_STEP, HEARSAY_STEP_PER_SEC, MAX_CLAIM_AHEAD, OWN_HEARTBEAT_STEP, OWN_VERSIONS_STEP,
+    MAX_CLAIM_AHEAD, OWN_HEARTBEAT_STEP, OWN_VERSIONS_STEP, SECOND_HAND_STEP, SECOND_HAND_STEP_PER_SEC,
 };
 use crate::knowledge::claims::VERSION_JUMP_MARGIN;
 use crate::members::Provenance;
@@ -400,7 +400,7 @@ fn version_jump_in_a_delta_is_bounded() {
     let jump =
         |a: &mut Gossip, version: u64| a.apply(at(1), &whole(&owner, vec![set("k", "new", version)]), ours(&owner));
     // The owner was heard of a second ago.
-    let furthest = OWN_VERSIONS_STEP + HEARSAY_STEP + HEARSAY_STEP_PER_SEC;
+    let furthest = OWN_VERSIONS_STEP + SECOND_HAND_STEP + SECOND_HAND_STEP_PER_SEC;
     jump(&mut a, 1 + furthest + 1);
     assert_eq!((keys(&a, &owner).as_str(), a.stats.versions_refused), ("k=v", 1));
     jump(&mut a, 1 + furthest);

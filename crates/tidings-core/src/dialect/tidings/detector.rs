@@ -1,8 +1,8 @@
 //! The failure detector of this dialect. It decides when a member is suspected, and when it is dead.
 //!
-//! In each round, a node calls its successor in hash order, so every member is called. With the defaults, a vanished host
-//! misses a call within 1 s. That call fails after 0.5 s, and probes take another 1.5 s. The accusation then reaches all
-//! nodes as news, and each makes its own verdict after 4 s of silence.
+//! In each round, a node calls its successor in hash order, so every member is called. With the defaults, a vanished
+//! host misses a call within 1 s. That call fails after 0.5 s, and probes take another 1.5 s. The accusation then
+//! reaches all nodes as news, and each makes its own verdict after 4 s of silence.
 //!
 //! The detector has three parts, and each calls only those below it:
 //!
@@ -141,7 +141,8 @@ impl Detector {
         self.suspicions.has_verdict(member)
     }
 
-    /// Returns whether a relayed sign of life is too old to overturn a verdict on `member`. `round` is the gossip interval.
+    /// Returns whether a relayed sign of life is too old to overturn a verdict on `member`. `round` is the gossip
+    /// interval.
     pub(super) fn predates_verdict(&self, member: NodeHash, seen: LastSeen, round: Duration) -> bool {
         self.suspicions.predates_verdict(member, seen, round)
     }
@@ -197,7 +198,8 @@ impl Detector {
         self.records.one_way().has_unreachable()
     }
 
-    /// Returns whether any member has lately missed a dial, or is watched through its calls. If not, none is unreachable.
+    /// Returns whether any member has lately missed a dial, or is watched through its calls. If not, none is
+    /// unreachable.
     pub(super) fn tracks_one_way_links(&self) -> bool {
         !self.records.one_way().is_empty()
     }

@@ -190,7 +190,7 @@ impl Membership {
             // The farewell is one of the member's key-values, and every node that holds it stops counting the member.
             Liveness::Left => return None,
             Liveness::Dead => {
-                let silence = peer.account().standing()?.silent_since.silence(at.now);
+                let silence = peer.liveness_report().standing()?.silent_since.silence(at.now);
                 if !peer.was_live() || silence >= FADE_TIME {
                     return None;
                 }

@@ -1,4 +1,4 @@
-//! Nodes that know each other pass on accounts of one more: late, and in any order.
+//! Nodes that know each other pass on liveness reports of one more: late, and in any order.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,7 +15,7 @@ use crate::exchange::{ExchangeId, Source};
 use crate::members::{NodeReport, Provenance, ReportedVersions};
 use crate::pacer::Dial;
 use crate::status::snapshot::Liveness;
-use crate::suspicion::{Account, Accusation, Accuser};
+use crate::suspicion::{Accusation, Accuser, LivenessReport};
 use crate::testing::{id, random, secs};
 use crate::wire::tidings::decode;
 use crate::wire::tidings::{Extras, Versions};
@@ -119,20 +119,20 @@ impl World {
         }
         let silent_since = LastSeen::at(failed_at.instant() - self.transit() * 5);
         let Party { id: own, knowledge, tidings } = &mut self.parties[finder];
-        let known = knowledge.members.get(&id("x", 1)).expect("it is known").account();
+        let known = knowledge.members.get(&id("x", 1)).expect("it is known").liveness_report();
         let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
         let told = match what {
-            0 => Account { seen: now, ..known },
+            0 => LivenessReport { seen: now, ..known },
             1 => {
                 *incarnation += 1;
-                Account { incarnation: *incarnation, seen: now, ..known }
+                LivenessReport { incarnation: *incarnation, seen: now, ..known }
             }
-            2 => Account { accusation, replaced: Some(known.incarnation), ..known },
-            _ => Account { accusation, ..known },
+            2 => LivenessReport { accusation, replaced: Some(known.incarnation), ..known },
+            _ => LivenessReport { accusation, ..known },
         };
         let by = Accuser { id: own, strength: None, is_lone: false, port_refuses: false };
         let at = Moment { now: self.now, active: self.now };
-        tidings.prober(knowledge, at).hear_account(
+        tidings.prober(knowledge, at).hear_liveness(
             MemberRef { hash, id: &id("x", 1) },
             told,
             None,
@@ -306,8 +306,8 @@ fn draw_examines_few_members_if_most_are_busy_or_not_live() {
             let (members, mut env) = knowledge.members(at);
             members.hear_of_stranger(&mut env, &first_report(&id, Run::FIRST, now));
             if number < live {
-                let account = members.get(&id).expect("a member").account();
-                tidings.prober(knowledge, at).hear_account(MemberRef { hash, id: &id }, account, None, None);
+                let liveness_report = members.get(&id).expect("a member").liveness_report();
+                tidings.prober(knowledge, at).hear_liveness(MemberRef { hash, id: &id }, liveness_report, None, None);
             }
             if number < busy {
                 knowledge.health.note_busy_reports(now, hash, Some(Duration::ZERO), now, [].into_iter());

@@ -29,8 +29,8 @@ impl Answer {
         self.delay() > SLOW || self.hides_queue
     }
 
-    /// Returns whether nothing but a queue or jitter explains the delay. The first questions to a new member take one more
-    /// round trip, for the token.
+    /// Returns whether nothing but a queue or jitter explains the delay. The first questions to a new member take one
+    /// more round trip, for the token.
     fn is_unexplained(self) -> bool {
         self.delay() > SLOW + self.base
     }
@@ -40,8 +40,8 @@ impl Answer {
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Answers {
-    /// The last two periods, the earlier one first. A queue fills before the node notices, so a period counts as calm only
-    /// once the next one has been calm too.
+    /// The last two periods, the earlier one first. A queue fills before the node notices, so a period counts as calm
+    /// only once the next one has been calm too.
     recent: [(Instant, Tally); 2],
     calm: Tally,
 }

@@ -1,7 +1,7 @@
 //! Decides how much this node gossips, and with whom.
 //!
-//! A healthy node gives busy members no work that others can do. A node that is busy itself, or whose link is full, opens
-//! only the exchanges that it needs most. One that loses packets does not rely on news alone.
+//! A healthy node gives busy members no work that others can do. A node that is busy itself, or whose link is full,
+//! opens only the exchanges that it needs most. One that loses packets does not rely on news alone.
 
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::Instant;

@@ -56,8 +56,8 @@ impl Policy<'_> {
         time_to_refute(self.config)
     }
 
-    /// Returns the extra time for a suspect that has been silent `since` then. `settled_at` is when the verdict would be
-    /// due on a healthy node, if this node's own probe has failed.
+    /// Returns the extra time for a suspect that has been silent `since` then. `settled_at` is when the verdict would
+    /// be due on a healthy node, if this node's own probe has failed.
     pub(crate) fn patience(self, member: NodeHash, since: Instant, settled_at: Option<Instant>) -> Patience {
         let congestion = &self.health.congestion;
         // The first accusation of a storm comes before any refutation has shown the congestion.
@@ -85,8 +85,8 @@ impl Policy<'_> {
         self.config.detection.suspicion_time * PATIENT_SILENCE_FACTOR
     }
 
-    /// Returns what a watcher adds to its wait for a killed member's call. On a lossy network, that call may need several
-    /// tries.
+    /// Returns what a watcher adds to its wait for a killed member's call. On a lossy network, that call may need
+    /// several tries.
     pub(crate) fn extra_wait_for_call(self) -> Duration {
         self.config.detection.suspicion_time.mul_f64(self.health.loss.failure_ratio())
     }
@@ -121,8 +121,8 @@ impl Policy<'_> {
         self.health.pauses.has_stalled_since(then)
     }
 
-    /// Returns whether this node may declare a long-silent member dead without any probe. Stalls must have prevented all
-    /// verdicts for half a grace period.
+    /// Returns whether this node may declare a long-silent member dead without any probe. Stalls must have prevented
+    /// all verdicts for half a grace period.
     pub(crate) fn may_judge_without_probe(self) -> bool {
         self.health.pauses.stalled_for(self.now) >= self.config.failure_detector.dead_node_grace_period / 2
     }
@@ -145,7 +145,8 @@ impl Policy<'_> {
         if self.health.loss.is_heavy() { 2 } else { 1 }
     }
 
-    /// Returns whether to keep asking until the verdict. Under heavy loss, a single last call leaves too much to chance.
+    /// Returns whether to keep asking until the verdict. Under heavy loss, a single last call leaves too much to
+    /// chance.
     pub(crate) fn repeats_last_call(self, member: NodeHash) -> bool {
         self.health.loss.is_heavy() && !self.is_slow(Some(member))
     }

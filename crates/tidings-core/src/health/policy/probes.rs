@@ -1,7 +1,7 @@
 //! Decides how hard this node probes a silent member.
 //!
-//! On a lossy network, one failed probe proves little, so a node sends more of them. If it is short of processor time or
-//! its link is full, it sends fewer, because they would add to the trouble.
+//! On a lossy network, one failed probe proves little, so a node sends more of them. If it is short of processor time
+//! or its link is full, it sends fewer, because they would add to the trouble.
 
 use crate::basics::id::hash::NodeHash;
 
@@ -33,8 +33,8 @@ impl Policy<'_> {
         self.is_slow(Some(member))
     }
 
-    /// Returns whether this node may probe several silent members at once. If most exchanges fail, each needs many probes,
-    /// and nearly every member seems silent. Even slow probes would then keep a thin link full.
+    /// Returns whether this node may probe several silent members at once. If most exchanges fail, each needs many
+    /// probes, and nearly every member seems silent. Even slow probes would then keep a thin link full.
     ///
     /// Protocol: `single-series`.
     pub(crate) fn may_probe_several(self) -> bool {
@@ -47,8 +47,8 @@ impl Policy<'_> {
         !self.is_busy()
     }
 
-    /// Returns whether dials to a port that refuses connections bypass the pacer's allowance, and skip the datagram. They
-    /// cost no handshake and settle the matter soon, whereas a busy node would take seconds to miss an answer.
+    /// Returns whether dials to a port that refuses connections bypass the pacer's allowance, and skip the datagram.
+    /// They cost no handshake and settle the matter soon, whereas a busy node would take seconds to miss an answer.
     pub(crate) fn hurries_refused_dials(self) -> bool {
         self.is_busy()
     }

@@ -39,15 +39,15 @@ impl Policy<'_> {
         estimate.timeout(self.config.detection.probe_timeout)
     }
 
-    /// Returns after what time a dial's handshake is overdue, if the host has accepted the connection. It is shortest for
-    /// an unknown `peer`.
+    /// Returns after what time a dial's handshake is overdue, if the host has accepted the connection. It is shortest
+    /// for an unknown `peer`.
     pub(crate) fn handshake_timeout(self, peer: Option<&Peer>) -> Duration {
         let measured = peer.filter(|peer| peer.round_trip().is_some());
         measured.map_or(HANDSHAKE_TIME, |peer| HANDSHAKE_TIME.max(peer.base_round_trip() * HANDSHAKE_ROUND_TRIPS))
     }
 
-    /// Returns the waits of a dial to `peer` that begins on `carrier`. `is_near_verdict` says whether a member is accused,
-    /// or soon will be.
+    /// Returns the waits of a dial to `peer` that begins on `carrier`. `is_near_verdict` says whether a member is
+    /// accused, or soon will be.
     ///
     /// Protocol: `tcp-fallback`.
     pub(crate) fn waits(
@@ -78,8 +78,8 @@ impl Policy<'_> {
             // A connection costs several times as much as a datagram, so few dials try one.
             let until_late = timeout.max(slow_timeout);
             let is_worth_it = match dial.purpose {
-                // Only a connection shows whether just the member's UDP is blocked. A sender's messages are refused until
-                // it has answered its probe, which has the priority of a relay.
+                // Only a connection shows whether just the member's UDP is blocked. A sender's messages are refused
+                // until it has answered its probe, which has the priority of a relay.
                 Purpose::Probe(probed) if self.is_throttled() && dial.priority != Priority::Relay => {
                     is_near_verdict(probed)
                 }
@@ -104,8 +104,8 @@ impl Policy<'_> {
             _ => for_any_member,
         };
 
-        // Behind a queue, the last round trip says little about the next, and a needless connection lengthens the queue.
-        // But a later failure would delay every verdict, which only a queue that costs exchanges is worth.
+        // Behind a queue, the last round trip says little about the next, and a needless connection lengthens the
+        // queue. But a later failure would delay every verdict, which only a queue that costs exchanges is worth.
         let congestion = &self.health.congestion;
         let may_queue = self.is_throttled() || congestion.is_wary(self.now);
         let until_fallback = if may_queue { for_any_member } else { for_member };

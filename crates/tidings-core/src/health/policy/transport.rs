@@ -21,8 +21,8 @@ impl Policy<'_> {
         self.health.congestion.window(self.now).filter(|_| self.is_throttled() || !self.health.loss.is_severe())
     }
 
-    /// Returns whether a connection may be opened beside one that hangs. Under heavy packet loss, that one is more likely
-    /// waiting for a retransmission than for the member, so a second one is an independent try.
+    /// Returns whether a connection may be opened beside one that hangs. Under heavy packet loss, that one is more
+    /// likely waiting for a retransmission than for the member, so a second one is an independent try.
     ///
     /// Protocol: `repeat-under-loss`.
     pub(crate) fn may_repeat_connection(self) -> bool {
@@ -34,20 +34,20 @@ impl Policy<'_> {
         self.health.loss.is_heavy()
     }
 
-    /// Returns whether to answer a question that a later one has overtaken. Behind a queue, those answers cause more false
-    /// deaths than they prevent.
+    /// Returns whether to answer a question that a later one has overtaken. Behind a queue, those answers cause more
+    /// false deaths than they prevent.
     pub(crate) fn answers_overtaken_questions(self) -> bool {
         !self.health.congestion.is_wary(self.now)
     }
 
-    /// Returns whether a timeout is recorded against the member. Congestion says nothing about it: agents would report it
-    /// as unreachable, and add to the congestion.
+    /// Returns whether a timeout is recorded against the member. Congestion says nothing about it: agents would report
+    /// it as unreachable, and add to the congestion.
     pub(crate) fn records_timeouts(self) -> bool {
         !self.health.congestion.is_congested(self.now)
     }
 
-    /// Returns whether a verdict explains why a member's handshake hangs. It does not while others prove false, as after
-    /// a partition.
+    /// Returns whether a verdict explains why a member's handshake hangs. It does not while others prove false, as
+    /// after a partition.
     pub(crate) fn trusts_verdicts(self) -> bool {
         !self.health.congestion.has_recent_refutation(self.now)
     }

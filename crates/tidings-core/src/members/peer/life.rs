@@ -5,7 +5,7 @@ use crate::members::{Env, Peer};
 use crate::status::event::EventKind;
 use crate::status::snapshot::Liveness;
 use crate::suspicion::evidence::{Evidence, Grounds};
-use crate::suspicion::{Account, Accusation};
+use crate::suspicion::{Accusation, LivenessReport};
 
 /// Whether a member is alive, as far as this node knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +97,7 @@ impl Peer {
             Finding::Accused(evidence) => self.cold_mut().evidence = Some(evidence),
             Finding::Condemned => {
                 // The silence counts from the last sign of life, or as an existing accusation states it.
-                let Account { incarnation, seen, accusation, .. } = self.account();
+                let LivenessReport { incarnation, seen, accusation, .. } = self.liveness_report();
                 self.cold_mut().accusation = accusation.max(Some(Accusation::new(incarnation, seen, seen)));
                 // A member without a run number is never probed, so it must not become live without heartbeats.
                 if self.is_marked() {

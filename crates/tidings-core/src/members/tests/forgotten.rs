@@ -44,7 +44,7 @@ fn refused_heartbeat_jump_does_not_block_a_forgotten_node() {
     world.beat(20, 1, &[&a]);
     world.silence(UNTIL_DEAD);
     world.skip(DAY);
-    world.second(&[(&a, 20 + HEARSAY_STEP + 1)]);
+    world.second(&[(&a, 20 + SECOND_HAND_STEP + 1)]);
     assert_eq!(world.stats.versions_refused, 1);
     world.beat(5, 21, &[&a]);
     assert_eq!(world.liveness(&a), Some(Liveness::Live));
@@ -194,7 +194,7 @@ fn forgotten_record_survives_a_clock_jump() {
 }
 
 #[test]
-fn a_forgotten_node_that_returns_by_hearsay_keeps_its_heartbeat() {
+fn a_forgotten_node_that_returns_by_second_hand_report_keeps_its_heartbeat() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.silence(UNTIL_DEAD);

@@ -7,11 +7,14 @@ fn relayed_heartbeat_jump_is_bounded() {
     let (mut world, a) = (World::new(), id("a", 1));
     let heartbeat = |world: &World| world.members.get(&id("a", 1)).unwrap().pulse.heartbeat();
     world.second(&[(&a, 5)]);
-    world.second(&[(&a, 5 + HEARSAY_STEP + HEARSAY_STEP_PER_SEC + 1)]);
+    world.second(&[(&a, 5 + SECOND_HAND_STEP + SECOND_HAND_STEP_PER_SEC + 1)]);
     assert_eq!((heartbeat(&world), world.stats.versions_refused), (5, 1));
     assert_eq!(world.in_question().collect::<Vec<_>>(), [a.gossip_advertise_addr()], "it is to be asked");
-    world.second(&[(&a, 5 + HEARSAY_STEP + 2 * HEARSAY_STEP_PER_SEC)]);
-    assert_eq!((heartbeat(&world), world.stats.versions_refused), (5 + HEARSAY_STEP + 2 * HEARSAY_STEP_PER_SEC, 1));
+    world.second(&[(&a, 5 + SECOND_HAND_STEP + 2 * SECOND_HAND_STEP_PER_SEC)]);
+    assert_eq!(
+        (heartbeat(&world), world.stats.versions_refused),
+        (5 + SECOND_HAND_STEP + 2 * SECOND_HAND_STEP_PER_SEC, 1)
+    );
 }
 
 #[test]
@@ -36,14 +39,14 @@ fn relayed_version_jump_is_bounded_and_owner_overrides_it() {
     let (mut world, a) = (World::new(), id("a", 1));
     let heard = |world: &World| world.members.get(&id("a", 1)).unwrap().heard_version;
     // A relay may have heard of it five seconds ago.
-    let step = HEARSAY_STEP + 5 * HEARSAY_STEP_PER_SEC;
+    let step = SECOND_HAND_STEP + 5 * SECOND_HAND_STEP_PER_SEC;
     world.hear(&NodeDigest { max_version: 100, ..entry(&a, 1) });
     world.hear(&NodeDigest { max_version: 100 + step + 1, ..entry(&a, 1) });
     assert_eq!((heard(&world), world.stats.versions_refused), (100, 1));
     world.hear(&NodeDigest { max_version: 100 + step, ..entry(&a, 1) });
     assert_eq!((heard(&world), world.stats.versions_refused), (100 + step, 1));
     world.hear(&NodeDigest { max_version: 7, ..entry(&a, 1) });
-    assert_eq!(heard(&world), 100 + step, "hearsay never goes back");
+    assert_eq!(heard(&world), 100 + step, "a second-hand report never goes back");
     world.hear_itself(&NodeDigest { max_version: 7, ..entry(&a, 2) });
     assert_eq!(heard(&world), 7);
 }
@@ -53,7 +56,7 @@ fn owners_version_removes_forged_key_values_beyond_it() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(5, 1, &[&a]);
     world.tell_state(&a, set("true", "1", 1));
-    let far = 2 + HEARSAY_STEP;
+    let far = 2 + SECOND_HAND_STEP;
     world.tell_state(&a, set("forged", "1", 2));
     let (members, mut env) = world.env();
     let claim = Claim { from: 2, complete_to: Some(far), as_of: far, last_gc: 0, marks_truncation: true };

@@ -26,7 +26,7 @@ enum Which {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Message {
     Hearsay,
-    /// Hearsay whose age includes the allowance.
+    /// A second-hand report whose age includes the allowance.
     VagueHearsay,
     /// As many relayed heartbeats as make a run live, in aiocluster's dialect.
     Heartbeats,
@@ -43,9 +43,9 @@ enum Message {
 enum Step {
     Hear(Which, Message),
     Jump,
-    /// The observer declares the holder dead, rightly or not.
+    /// The observer declares the current run dead, rightly or not.
     Verdict,
-    /// The same, after peers have reported the holder as replaced.
+    /// The same, after peers have reported the current run as replaced.
     Obituary,
     StartNew,
     End(Which),
@@ -113,7 +113,7 @@ impl<'a> State<'a> {
         }
     }
 
-    fn holder(&self) -> Option<Which> {
+    fn current_run(&self) -> Option<Which> {
         let (_, peer) = self.members.at_position(0)?;
         Some(if peer.run() == Some(Which::Old.number()) { Which::Old } else { Which::New })
     }
@@ -124,7 +124,7 @@ impl<'a> State<'a> {
         let of_dialect = if is_probed { Accusation } else { Heartbeats };
         let messages = [Hearsay, VagueHearsay, of_dialect, Call, CertifiedCall, Answer, SlowAnswer];
         let mut steps = vec![Step::Jump];
-        if is_probed && self.holder().is_some() {
+        if is_probed && self.current_run().is_some() {
             steps.extend([Step::Verdict, Step::Obituary]);
         }
         for which in [Which::Old, Which::New] {
@@ -161,8 +161,8 @@ impl<'a> State<'a> {
             }
             Step::Hear(which, message) => self.hear(which, message),
             Step::Jump => self.now += JUMP,
-            Step::Verdict => self.observe(|members, env| condemn_holder(members, env, None)),
-            Step::Obituary => self.observe(|members, env| condemn_holder(members, env, Some(0))),
+            Step::Verdict => self.observe(|members, env| condemn_current(members, env, None)),
+            Step::Obituary => self.observe(|members, env| condemn_current(members, env, Some(0))),
             Step::StartNew => {
                 self.is_restart = self.processes[Which::Old as usize] != Process::Running;
                 self.processes[Which::New as usize] = Process::Running;
@@ -208,9 +208,9 @@ impl<'a> State<'a> {
         self.observe(|members, env| deliver(members, env, &report));
     }
 
-    /// Gives the observer one input, and checks the order of the holders and of the events.
+    /// Gives the observer one input, and checks the order of the current runs and of the events.
     fn observe(&mut self, input: impl FnOnce(&mut Members, &mut Env<'_>)) {
-        let before = self.holder();
+        let before = self.current_run();
         let Setting { config, ids: [old, new], .. } = self.setting;
         let mut events = EventQueue::default();
         let mut env = Env {
@@ -218,7 +218,7 @@ impl<'a> State<'a> {
             saves_cpu: false,
             now: self.now,
             active: self.now,
-            detector: Detector::new(config, 0.0),
+            detector: PhiDetector::new(config, 0.0),
             source: Source::default(),
             speaker: None,
             config,
@@ -226,7 +226,7 @@ impl<'a> State<'a> {
             stats: &mut Stats::default(),
         };
         input(&mut self.members, &mut env);
-        let after = self.holder();
+        let after = self.current_run();
         if before.is_some() && after != before {
             self.replacements += 1;
         }
@@ -260,17 +260,17 @@ impl<'a> State<'a> {
         }
     }
 
-    /// After a restart at the same address, one answer suffices. Otherwise an ended holder must first be missed.
+    /// After a restart at the same address, one answer suffices. Otherwise an ended current run must first be missed.
     fn with_answer_of_survivor(&self, survivor: Which) -> State<'a> {
         let [old, new] = &self.setting.ids;
         let has_taken_address = self.is_restart && old.gossip_advertise_addr() == new.gossip_advertise_addr();
         let mut state = match self.setting.dialect {
-            _ if has_taken_address || self.holder() == Some(survivor) => self.clone(),
+            _ if has_taken_address || self.current_run() == Some(survivor) => self.clone(),
             Dialect::Tidings => self.after(&[Step::Verdict]),
             _ => self.after(&[Step::Jump; 3]),
         };
         state.take(Step::Hear(survivor, Message::Answer));
-        if state.holder() != Some(survivor) {
+        if state.current_run() != Some(survivor) {
             state.violation.get_or_insert(Violation::SurvivorLoses);
         }
         state
@@ -307,12 +307,12 @@ fn deliver(members: &mut Members, env: &mut Env<'_>, report: &NodeReport<'_>) {
     }
 }
 
-fn condemn_holder(members: &mut Members, env: &mut Env<'_>, replaced: Option<u64>) {
+fn condemn_current(members: &mut Members, env: &mut Env<'_>, replaced: Option<u64>) {
     let Some((id, peer)) = members.at_position(0) else { return };
     let id = id.clone();
-    let known = peer.account();
+    let known = peer.liveness_report();
     let accusation = Some(Accusation::new(known.incarnation, known.seen, LastSeen::at(env.now)));
-    members.hear_account(env, &id, Account { accusation, replaced, ..known }, None);
+    members.hear_liveness(env, &id, LivenessReport { accusation, replaced, ..known }, None);
     members.declare_dead(env, &id);
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn run_answering_at_same_address_replaces_the_holder_immediately() {
+fn run_answering_at_same_address_replaces_the_current_run_immediately() {
     for generation in [2, 9] {
         let (mut world, old, new) = (World::new(), id("a", 5), id("a", generation));
         world.beat(20, 1, &[&old]);
@@ -20,7 +20,7 @@ fn run_answering_at_same_address_replaces_the_holder_immediately() {
 }
 
 #[test]
-fn relayed_run_replaces_a_silent_holder() {
+fn relayed_run_replaces_a_silent_current_run() {
     let (mut world, old, new) = (World::new(), id("a", 5), id("a", 9));
     world.beat(20, 1, &[&old]);
     world.events();
@@ -32,7 +32,7 @@ fn relayed_run_replaces_a_silent_holder() {
 }
 
 #[test]
-fn relayed_run_cannot_replace_a_recently_proven_holder() {
+fn relayed_run_cannot_replace_a_recently_proven_current_run() {
     for proof in [Proof::Address, Proof::Certificate] {
         let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
         // The first that is heard of the name is its latest run. Slow relays still tell of the one before.
@@ -66,7 +66,7 @@ fn stale_higher_generation_replaces_no_more_recently_live_run() {
         world.hear(&NodeDigest { silence_ms: Some(silence_ms), ..entry(&old, heartbeat) });
         world.silence(1);
     }
-    assert!(world.members.get(&new).is_some_and(|holder| holder.challenger().is_some()));
+    assert!(world.members.get(&new).is_some_and(|current| current.claimant().is_some()));
     assert_eq!(world.events(), NONE);
 }
 
@@ -79,7 +79,7 @@ fn proof_without_heartbeats_holds_a_name_only_temporarily() {
 }
 
 #[test]
-fn forged_run_cannot_replace_a_heartbeating_holder() {
+fn forged_run_cannot_replace_a_heartbeating_current_run() {
     let (mut world, a, forged) = (World::new(), id("a", 1), id("a", 99));
     world.beat(120, 1, &[&a, &forged]);
     let conflict = "a-1-a:7000 and a-99-a:7000 use the same name, and both are running; stop or rename one of them";
@@ -100,7 +100,7 @@ fn forged_runs_of_one_name_share_one_slot() {
     }
     assert_eq!((world.members.len(), world.liveness(&a)), (1, Some(Liveness::Live)));
     world.beat(60, 21, &[&a]);
-    assert!(world.members.get(&a).unwrap().challenger().is_none(), "it was never seen beating");
+    assert!(world.members.get(&a).unwrap().claimant().is_none(), "it was never seen beating");
 }
 
 #[test]
@@ -315,12 +315,12 @@ fn recurring_name_conflict_is_reported_again() {
 #[test]
 fn ended_name_conflict_is_not_reported_again() {
     for name in ["me", "a"] {
-        let (mut world, holder, other) = (World::new(), id("a", 2), id(name, 0));
-        world.beat(3, 1, &[&holder]);
+        let (mut world, current, other) = (World::new(), id("a", 2), id(name, 0));
+        world.beat(3, 1, &[&current]);
         world.is_asked_from_now_on();
         for second in 0..90 {
             world.silence(1);
-            world.is_told(&holder, entry(&holder, 0).run.unwrap(), 0);
+            world.is_told(&current, entry(&current, 0).run.unwrap(), 0);
             if second < 20 {
                 world.is_told(&other, entry(&other, 0).run.unwrap(), 0);
             }
@@ -363,8 +363,8 @@ fn undated_heartbeats_do_not_make_a_late_answer_count() {
     let (members, mut env) = world.env();
     let late = answer.report(Sender { proof: Proof::Address, written: asked_at, ..sender(&old, 1) });
     members.hear_of_stranger(&mut env, &late);
-    assert_eq!(world.members.holder("a"), Some(&new));
+    assert_eq!(world.members.current_run("a"), Some(&new));
     assert_eq!(world.in_question().collect::<Vec<_>>(), [old.gossip_advertise_addr()]);
     world.hear_itself(&entry(&old, 56));
-    assert_eq!(world.members.holder("a"), Some(&old), "a fresh answer counts");
+    assert_eq!(world.members.current_run("a"), Some(&old), "a fresh answer counts");
 }

@@ -24,7 +24,7 @@ fn forged_nodes_displace_no_live_or_joining_members() {
     assert_eq!((world.liveness(&b), world.members.len()), (Some(Liveness::Dead), 101));
     invent(&mut world, 1_000);
     assert!(world.liveness(&b).is_some() && world.liveness(&a) == Some(Liveness::Live));
-    // Hearsay has its time to become more than that, and then gives way to other hearsay.
+    // A second-hand report has its time to become more than that, and then gives way to another one.
     world.hear(&entry(&c, 1));
     assert_eq!(world.liveness(&c), None);
     world.silence(11);
@@ -73,7 +73,7 @@ fn twice_evicted_member_still_blocks_its_former_run() {
         world.hear(&entry(&id(&format!("c{number}"), 1), 1));
     }
     assert_eq!(world.liveness(&new), None);
-    // There is a slot for hearsay by now.
+    // There is a slot for a second-hand report by now.
     world.silence(11);
     let other = id("e", 1);
     [&old, &other].into_iter().for_each(|node| world.hear(&entry(node, 100)));
@@ -99,7 +99,7 @@ fn update_for_a_just_evicted_node_is_ignored() {
 }
 
 #[test]
-fn many_generations_occupy_one_member_and_one_challenger_slot() {
+fn many_generations_occupy_one_member_and_one_claimant_slot() {
     let mut world = World::new();
     for generation in 0..5_500 {
         world.hear_quickly(&NodeDigest { run: Some(run(generation + 1)), ..entry(&id("a", generation.into()), 1) });
@@ -107,7 +107,7 @@ fn many_generations_occupy_one_member_and_one_challenger_slot() {
     world.members.check(&id("me", 1)).unwrap();
     let addresses = world.members.addresses.len();
     assert_eq!((world.members.len(), addresses, world.members.forgotten_len()), (1, 1, 0));
-    let known = world.members.iter().filter(|(_, peer)| peer.challenger().is_some()).count();
+    let known = world.members.iter().filter(|(_, peer)| peer.claimant().is_some()).count();
     assert_eq!(known, 1);
 }
 

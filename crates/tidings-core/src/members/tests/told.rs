@@ -54,7 +54,7 @@ fn run_of(number: u32) -> Run {
 }
 
 #[test]
-fn stale_challenger_does_not_take_the_name_later() {
+fn stale_claimant_does_not_take_the_name_later() {
     let takes_it = |after: u64| {
         let (mut world, a, rival) = (World::new(), id("a", 5), id("a", 9));
         world.is_told(&a, run_of(1), 1);
@@ -69,7 +69,7 @@ fn stale_challenger_does_not_take_the_name_later() {
 }
 
 #[test]
-fn relayed_run_replaces_dead_holder_only_if_newer() {
+fn relayed_run_replaces_dead_current_run_only_if_newer() {
     for (seen_ago, is_successor, takes_it) in [(4, false, false), (2, false, true), (4, true, true)] {
         let (mut world, a, other) = (World::new(), id("a", 5), id("a", 9));
         world.is_told(&a, run_of(1), 0);
@@ -78,9 +78,14 @@ fn relayed_run_replaces_dead_holder_only_if_newer() {
         world.is_told(&other, run_of(2), seen_ago);
         if is_successor {
             let (members, mut env) = world.env();
-            let account = members.get(&a).unwrap().account();
-            let accusation = Some(Accusation::new(0, account.seen, LastSeen::at(env.now)));
-            members.hear_account(&mut env, &a, Account { accusation, replaced: Some(0), ..account }, None);
+            let liveness_report = members.get(&a).unwrap().liveness_report();
+            let accusation = Some(Accusation::new(0, liveness_report.seen, LastSeen::at(env.now)));
+            members.hear_liveness(
+                &mut env,
+                &a,
+                LivenessReport { accusation, replaced: Some(0), ..liveness_report },
+                None,
+            );
         }
         world.is_found_dead(&a);
         world.silence(1);
@@ -148,7 +153,7 @@ fn moved_member_does_not_keep_the_connection_failure_of_its_old_address() {
 }
 
 #[test]
-fn old_hearsay_does_not_revive_a_forgotten_run_after_its_successor_was_forgotten_too() {
+fn old_second_hand_report_does_not_revive_a_forgotten_run_after_its_successor_was_forgotten_too() {
     let mut world = World::new();
     let earlier = id("a", 1);
     let later = id("a", 2);
@@ -216,8 +221,8 @@ fn later_of_two_runs_regains_the_name_by_answering_after_a_false_death() {
         world.silence(1);
     }
     world.is_found_dead(&later);
-    assert_eq!(world.members.holder("a"), Some(&earlier));
+    assert_eq!(world.members.current_run("a"), Some(&earlier));
 
     world.is_answered_by(&later, run_of(2), 41);
-    assert_eq!(world.members.holder("a"), Some(&later));
+    assert_eq!(world.members.current_run("a"), Some(&later));
 }

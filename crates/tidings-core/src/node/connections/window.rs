@@ -62,8 +62,8 @@ impl Node {
 
     fn is_overdue_handshake(&self, now: Instant, exchange: &Unanswered<'_>) -> bool {
         let (policy, waited) = (self.knowledge.policy(now), now.saturating_duration_since(exchange.carried_since));
-        // The kernel of a frozen process accepts connections too, long after the verdict. Unknown addresses count, because
-        // the storm of a mass restart goes to them.
+        // The kernel of a frozen process accepts connections too, long after the verdict. Unknown addresses count,
+        // because the storm of a mass restart goes to them.
         let is_explained = |peer: &Peer| {
             (policy.trusts_verdicts() && peer.liveness() != Liveness::Live)
                 || waited < policy.handshake_timeout(Some(peer))

@@ -37,8 +37,8 @@ impl Node {
     /// has a connection of its own, and ends with it. If such an exchange already waits for an answer from this address,
     /// returns that one.
     ///
-    /// The address is not trusted more than one known by hearsay. The node that answers becomes a member like any
-    /// other.
+    /// The address is not trusted more than one known by second-hand reports. The node that answers becomes a member
+    /// like any other.
     ///
     /// # Errors
     /// Returns an error if no exchange was opened.

@@ -4,7 +4,7 @@ use super::*;
 use crate::testing::hear_from;
 use crate::wire::aiocluster::decode;
 
-/// Lets "a" hear of a node by hearsay that beats.
+/// Lets "a" hear second-hand of a node that beats.
 fn hear_of(node: &mut Node, at: Moment, of: &NodeId, heartbeat: u64) {
     let (members, mut env) = node.knowledge.members(at);
     let relay = id("b", 1);

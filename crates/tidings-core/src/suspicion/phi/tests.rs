@@ -7,14 +7,14 @@ fn at(millis: u64) -> Instant {
 }
 
 /// A detector with these settings, on a node whose exchanges all go well.
-fn detector(settings: FailureDetectorConfig) -> Detector {
+fn detector(settings: FailureDetectorConfig) -> PhiDetector {
     let mut config = config("me");
     config.failure_detector = settings;
-    Detector::new(&config, 0.0)
+    PhiDetector::new(&config, 0.0)
 }
 
 /// The first value, and then a heartbeat after each of these intervals.
-fn heard(intervals_ms: impl IntoIterator<Item = u64>, detector: &Detector) -> (HeartbeatWindow, u64) {
+fn heard(intervals_ms: impl IntoIterator<Item = u64>, detector: &PhiDetector) -> (HeartbeatWindow, u64) {
     let (mut window, mut now) = (HeartbeatWindow::default(), 0);
     window.report_heartbeat(at(now), detector);
     for interval in intervals_ms {
@@ -79,7 +79,7 @@ fn extreme_settings_do_not_overflow_the_suspicion_deadline() {
     let mut config = config("me");
     config.failure_detector = settings;
     config.validate().unwrap();
-    let detector = Detector::new(&config, 1.0);
+    let detector = PhiDetector::new(&config, 1.0);
     let (window, now) = heard([1_000], &detector);
     assert!(window.suspect_at(&detector).unwrap() > at(now) + Duration::from_secs(1_000 * 24 * 60 * 60));
 }
@@ -88,7 +88,7 @@ fn extreme_settings_do_not_overflow_the_suspicion_deadline() {
 fn poor_local_health_delays_suspicion() {
     let mut config = config("me");
     config.failure_detector.local_health_weight = 4.0;
-    let (well, badly) = (Detector::new(&config, 0.0), Detector::new(&config, 0.5));
+    let (well, badly) = (PhiDetector::new(&config, 0.0), PhiDetector::new(&config, 0.5));
     let (window, now) = heard([1_000; 20], &well);
     let phi = |detector| window.phi(at(now + 4_000), detector).unwrap();
     assert!((phi(&well) - 4.0).abs() < 1e-9 && (phi(&badly) - 2.0).abs() < 1e-9, "{} {}", phi(&well), phi(&badly));

@@ -14,7 +14,7 @@ use crate::exchange::{Outcome, Source};
 use crate::members::Env;
 use crate::state::{LEFT_KEY, ValueStatus};
 use crate::status::event::EventQueue;
-use crate::suspicion::Detector;
+use crate::suspicion::PhiDetector;
 use crate::testing::{NOW, config, entry, hear_from, id, members, random, sender};
 
 const ROUNDS: usize = 2_000;
@@ -39,7 +39,7 @@ impl Counts {
                 avoided: &own,
                 backoff: &Backoff::default(),
                 hanging: 0,
-                detector: Detector::new(config, 0.0),
+                detector: PhiDetector::new(config, 0.0),
             };
             let at = Moment { now: NOW, active: NOW };
             let targets = targets(members, seeds, dialling, at, config, &mut random, &mut Stats::default());
@@ -139,7 +139,7 @@ fn node_never_dials_itself_even_as_a_seed() {
 }
 
 #[test]
-fn round_dials_both_challenger_and_holder_of_a_name() {
+fn round_dials_both_claimant_and_holder_of_a_name() {
     let elsewhere = NodeId::new("live0", 2, Address::new("new-place", 7000));
     let members = members(&config("me"), &[nodes("live", 2), vec![elsewhere]].concat(), &[]);
     let counts = Counts::of(&members, &[]);
@@ -148,7 +148,7 @@ fn round_dials_both_challenger_and_holder_of_a_name() {
 }
 
 #[test]
-fn only_part_of_a_large_cluster_dials_a_challenger() {
+fn only_part_of_a_large_cluster_dials_a_claimant() {
     let elsewhere = NodeId::new("live0", 2, Address::new("new-place", 7000));
     let members = members(&config("me"), &[nodes("live", 99), vec![elsewhere]].concat(), &[]);
     let asked = Counts::of(&members, &[]).by_host.get("new-place").copied().unwrap_or(0);
@@ -165,8 +165,12 @@ fn silent_member_is_dialled_before_its_relayed_farewell_counts() {
     let mut random = random(1);
     let mut asked_after = |silence| {
         let at = Moment { now: NOW + silence, active: NOW + silence };
-        let dialling =
-            Dialling { avoided: &[], backoff: &Backoff::default(), hanging: 0, detector: Detector::new(&config, 0.0) };
+        let dialling = Dialling {
+            avoided: &[],
+            backoff: &Backoff::default(),
+            hanging: 0,
+            detector: PhiDetector::new(&config, 0.0),
+        };
         let round = |_| targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
         (0..100).map(round).filter(|targets| targets.contains(leaving.gossip_advertise_addr())).count()
     };
@@ -198,7 +202,7 @@ fn formerly_live_dead_nodes_are_dialled_before_forged_ones() {
     let mut members = members(&config("me"), &nodes("live", 2), &nodes("invented", 100));
     let after = Instant::from_secs(1_008);
     let (config, mut events, mut stats) = (config("me"), EventQueue::default(), Stats::default());
-    let detector = Detector::new(&config, 0.0);
+    let detector = PhiDetector::new(&config, 0.0);
     let mut env = Env {
         has_key: false,
         saves_cpu: false,
@@ -223,7 +227,7 @@ fn formerly_live_dead_nodes_are_dialled_before_forged_ones() {
 fn among_invented() -> Members {
     let mut members = members(&config("me"), &[nodes("invented", 150), nodes("real", 2)].concat(), &[]);
     let (config, mut events, mut stats) = (config("me"), EventQueue::default(), Stats::default());
-    let detector = Detector::new(&config, 0.0);
+    let detector = PhiDetector::new(&config, 0.0);
     let mut env = Env {
         has_key: false,
         saves_cpu: false,
@@ -249,8 +253,12 @@ fn silent_member_is_dialled_despite_forged_live_members() {
     // Neither counts as answering any more, and both are overdue.
     let later = NOW + config.max_interval() * 4;
     for _ in 0..100 {
-        let dialling =
-            Dialling { avoided: &[], backoff: &Backoff::default(), hanging: 0, detector: Detector::new(&config, 0.0) };
+        let dialling = Dialling {
+            avoided: &[],
+            backoff: &Backoff::default(),
+            hanging: 0,
+            detector: PhiDetector::new(&config, 0.0),
+        };
         let at = Moment { now: later, active: later };
         let targets = targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
         assert!(nodes("real", 2).iter().all(|real| targets.contains(real.gossip_advertise_addr())), "{targets:?}");
@@ -267,7 +275,8 @@ fn untried_silent_members_are_dialled_before_failed_ones() {
     backoff.failed(later, failed, config.gossip_interval, &mut random);
     let mut asked_again = 0;
     for _ in 0..100 {
-        let dialling = Dialling { avoided: &[], backoff: &backoff, hanging: 0, detector: Detector::new(&config, 0.0) };
+        let dialling =
+            Dialling { avoided: &[], backoff: &backoff, hanging: 0, detector: PhiDetector::new(&config, 0.0) };
         let at = Moment { now: later, active: later };
         let targets = targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
         assert!(targets.contains(untried), "{targets:?}");

@@ -122,7 +122,7 @@ fn own_version_overtakes_plausible_claims_and_refuses_others() {
         let before = a.own.state().max_version();
         hear(&mut a, at(second), &said_of_a(1, 0, claim), ours(&b));
         let step = a.own.state().max_version() - before;
-        assert!(step < OWN_VERSIONS_STEP + HEARSAY_STEP, "others believe it: {step}");
+        assert!(step < OWN_VERSIONS_STEP + SECOND_HAND_STEP, "others believe it: {step}");
     }
     assert!(a.own.state().last_gc_version() > claim);
     assert_eq!(keys(&a, &id("a", 1)), "k=v");
@@ -150,7 +150,7 @@ fn owner_corrects_forged_counters_that_a_peer_accepted() {
     let (mut a, mut b, liar) = (node("a"), node("b"), id("liar", 1));
     own_set(&mut a, "k", "v");
     (1..6).for_each(|now| exchange(now, &mut a, &mut b));
-    let step = HEARSAY_STEP;
+    let step = SECOND_HAND_STEP;
     let (heartbeat, version) = (a.own.heartbeat + step, a.own.state().max_version() + step);
     let of_a = NodeDigest { max_version: version, run: Some(a.run), ..entry(&id("a", 1), heartbeat) };
     hear(&mut b, at(6), &digest_of([entry(&liar, 1), of_a]), ours(&liar));

@@ -1,7 +1,8 @@
 //! The part of the detector that acts.
 //!
 //! It turns the outcomes of exchanges and the reports of peers into inputs of [`Suspicions`](super::suspicions) and
-//! [local health](crate::health). It then queues the dials and the news that those two call for, and marks members as dead.
+//! [local health](crate::health). It then queues the dials and the news that those two call for, and marks members as
+//! dead.
 //!
 //! A file calls only the files below it or to its right. `tests/arrows.rs` checks that.
 //!

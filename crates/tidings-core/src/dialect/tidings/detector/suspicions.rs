@@ -88,8 +88,8 @@ impl Suspicions {
         self.damping.forget(member);
     }
 
-    /// Returns a member to the trusted ones. If this node accused the member as its watcher, also forgets the hangup, so
-    /// that one closed connection cannot cause a second early verdict.
+    /// Returns a member to the trusted ones. If this node accused the member as its watcher, also forgets the hangup,
+    /// so that one closed connection cannot cause a second early verdict.
     fn trust(&mut self, member: NodeHash) {
         if let Some(state::Role::Watcher { .. }) = self.table.role(member) {
             self.hangup.take_if(|hangup| hangup.member() == member);

@@ -223,7 +223,7 @@ impl Tidings {
         for entry in &authors.entries {
             let Named::Id(id) = &entry.node else { continue };
             let hash = knowledge.hash_of(id);
-            if let Some(holder) = knowledge.members.holder(id.name())
+            if let Some(holder) = knowledge.members.current_run(id.name())
                 && holder.tls_name() == id.tls_name()
                 && knowledge.members.get(holder).is_some_and(|peer| peer.was_live())
                 && self.author(knowledge, hash).is_none()

@@ -277,8 +277,7 @@ impl Tidings {
             if self.detector.trusts(hash)
                 && let Some(id) = self.membership.table.id_of(hash)
                 && let Some(peer) = knowledge.members.get(id)
-                && (peer.silence(at.now) > FADE_TIME
-                    || peer.challenger().is_some_and(|challenger| challenger.id() != id))
+                && (peer.silence(at.now) > FADE_TIME || peer.claimant().is_some_and(|claimant| claimant.id() != id))
                 && is_wanted(&knowledge.config, id, peer)
             {
                 silent.push((hash, id));

@@ -1,4 +1,7 @@
-//! Processes what peers report about nodes.
+//! Applies what a peer's message says about its sender and about other nodes.
+//!
+//! A message may be late, and its sender may be wrong or lying. So second-hand entries count only within limits, and
+//! some merely make this node ask the member itself.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -13,7 +16,7 @@ use crate::dialect::tidings::replication::{SeenIn, VersionSource};
 use crate::dialect::tidings::{MemberRef, Tidings};
 use crate::knowledge::Knowledge;
 use crate::members::{self, NodeReport, Peer, Provenance, ReportedVersions};
-use crate::suspicion::{Account, Accusation, Accuser};
+use crate::suspicion::{Accusation, Accuser, LivenessReport};
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
 /// The results of processing a message.
@@ -70,8 +73,8 @@ impl Tidings {
         };
 
         let is_new = known.is_none();
-        // This node has dropped the news of a successor's key-values, which came while it was a challenger.
-        let is_successor = is_new && knowledge.members.holder(from.id.name()).is_some();
+        // This node has dropped the news of a successor's key-values, which came while it was a claimant.
+        let is_successor = is_new && knowledge.members.current_run(from.id.name()).is_some();
         let is_heard = self.hear_report(knowledge, at, from, from.hash, &report);
         if message.settings.if_known().is_some() {
             knowledge.members.hear_settings(from.id, message.settings, from.proof);
@@ -236,8 +239,8 @@ impl Tidings {
         }
 
         if knowledge.members.hear_incarnation(id, entry.incarnation, from.is_proved()) {
-            if let Some(known) = knowledge.members.get(id).map(Peer::account) {
-                self.prober(knowledge, at).hear_account(MemberRef { hash, id }, known, Some(from), None);
+            if let Some(known) = knowledge.members.get(id).map(Peer::liveness_report) {
+                self.prober(knowledge, at).hear_liveness(MemberRef { hash, id }, known, Some(from), None);
             }
             self.news.note(at, hash, Change::Renumbered(origin));
         }
@@ -299,7 +302,7 @@ impl Tidings {
             return false;
         }
 
-        let Some(known) = knowledge.members.get(id).map(Peer::account) else { return false };
+        let Some(known) = knowledge.members.get(id).map(Peer::liveness_report) else { return false };
         // One message raises an incarnation by at most one step, however often it repeats the entry.
         let may_rise = !is_outdated && !heard.raised.contains(&hash);
         let incarnation = members::capped_incarnation(known.incarnation, entry.incarnation);
@@ -311,11 +314,11 @@ impl Tidings {
             }
         }
 
-        let reported = if is_outdated { known } else { account_of(entry.status, incarnation, from, known) };
+        let reported = if is_outdated { known } else { liveness_report_of(entry.status, incarnation, from, known) };
         let by =
             Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
         let accuser = if reported.accusation == known.accusation { None } else { Some(by) };
-        self.prober(knowledge, at).hear_account(MemberRef { hash, id }, reported, Some(from), accuser);
+        self.prober(knowledge, at).hear_liveness(MemberRef { hash, id }, reported, Some(from), accuser);
         if is_outdated && matches!(entry.status, Status::Live { .. }) {
             self.prober(knowledge, at).verify_disputed(MemberRef { hash, id });
         }
@@ -338,7 +341,7 @@ impl Tidings {
             if lacking.is_some_and(|lacking| lacking.is_overdue(at.now, &knowledge.config)) {
                 self.prober(knowledge, at).begin_probing(hash, at.now, false);
             }
-            // Otherwise the grace period would begin here only with the case, long after the member has left.
+            // Otherwise the grace period would begin here only with the probes, long after the member has left.
             let ended_by = known.seen.plus(knowledge.config.longest_farewell()).instant();
             self.prober(knowledge, at).backdate_probing(hash, ended_by);
         }
@@ -408,22 +411,22 @@ fn seen_in(origin: Origin) -> SeenIn {
     }
 }
 
-/// Returns the `known` account of a member, with the status and incarnation that `from` reports.
-fn account_of(status: Status, incarnation: u64, from: Sender<'_>, known: Account) -> Account {
+/// Returns the `known` liveness report of a member, with the status and incarnation that `from` reports.
+fn liveness_report_of(status: Status, incarnation: u64, from: Sender<'_>, known: LivenessReport) -> LivenessReport {
     match status {
-        Status::Live { seen_ms } => Account { incarnation, seen: from.instant(seen_ms), ..known },
+        Status::Live { seen_ms } => LivenessReport { incarnation, seen: from.instant(seen_ms), ..known },
         // The member has already refuted this entry. Peers see that from its incarnation when they compare tables.
         _ if incarnation < known.incarnation => known,
         Status::Suspect { silent_ms, failed_ms } | Status::Dead { silent_ms, failed_ms } => {
             let accusation = Accusation::new(incarnation, from.instant(silent_ms), from.instant(failed_ms));
-            Account { incarnation, accusation: Some(accusation), ..known }
+            LivenessReport { incarnation, accusation: Some(accusation), ..known }
         }
         Status::Replaced { silent_ms } => {
             let replaced_at = from.instant(silent_ms);
             let accusation = Accusation::new(incarnation, replaced_at, replaced_at);
-            Account { incarnation, accusation: Some(accusation), replaced: Some(incarnation), ..known }
+            LivenessReport { incarnation, accusation: Some(accusation), replaced: Some(incarnation), ..known }
         }
-        Status::Left { .. } => Account { incarnation, ..known },
+        Status::Left { .. } => LivenessReport { incarnation, ..known },
     }
 }
 

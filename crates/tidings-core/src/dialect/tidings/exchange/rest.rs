@@ -1,4 +1,7 @@
-//! Makes the rounds of a node at rest cheap: it wakes up less often, and opens fewer exchanges.
+//! Makes the rounds of a node at rest cheap.
+//!
+//! While nothing changes and all members answer, waking up is most of a node's work. So it begins its round when its
+//! predecessor's call has woken it anyway, and opens fewer exchanges.
 
 use core::mem::take;
 use core::time::Duration;

@@ -1,7 +1,8 @@
 //! Spreads joins in fewer and fuller messages while members keep joining, as when a large cluster starts host by host.
 //!
-//! Fingerprints never agree then. So no join would retire early, and every round would compare tables that differ only by
-//! the news under way.
+//! Normally a node stops repeating a join once its peers show the same fingerprint, the checksum of the member table.
+//! During such a *surge*, fingerprints never agree. So each join would get all its repeats, and every round would
+//! compare tables that differ only by the news under way.
 //!
 //! Protocol: `join-surge`.
 

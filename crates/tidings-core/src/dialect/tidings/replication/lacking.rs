@@ -23,8 +23,8 @@ const ATTEMPTS_FOR_ENDED: u8 = 3;
 pub(in super::super) struct Lacking {
     /// When the wait began, or when key-values of the member last arrived.
     pub(super) since: Instant,
-    /// Whether the owner itself reported the newer version. A record based on hearsay is dropped as soon as a peer
-    /// shows the same fingerprint.
+    /// Whether the owner itself reported the newer version. A record based on a second-hand report is dropped as soon
+    /// as a peer shows the same fingerprint.
     pub(in super::super) is_sure: bool,
     /// The peer that last showed a newer version, or that was recommended.
     pub(super) source: NodeHash,

@@ -6,7 +6,7 @@
 use crate::basics::time::{Instant, LastSeen};
 use crate::dialect::tidings::MemberRef;
 use crate::knowledge::Knowledge;
-use crate::suspicion::{Account, Accusation, Accuser};
+use crate::suspicion::{Accusation, Accuser, LivenessReport};
 use crate::wire::tidings::NodeHash;
 
 use super::Prober;
@@ -79,7 +79,7 @@ impl Prober<'_> {
         // A lack of answers does not mean isolation if the other nodes cannot be dialled either.
         let is_called = self.detector.records.one_way.is_called(self.at.now, config.gossip_interval);
         let is_lone = early_verdict_at.is_none() && answering == 0 && live > 2 && !(series.is_missing() && is_called);
-        let (own, known) = (config.node_id.clone(), member.peer.account());
+        let (own, known) = (config.node_id.clone(), member.peer.liveness_report());
         let silent_since = self.silent_since(member.peer.pulse.last_seen(), series.start());
         let accusation = Some(Accusation::new(known.incarnation, silent_since, LastSeen::at(series.failed_at())));
         let by = Accuser { id: &own, strength: Some(series.strength()), is_lone, port_refuses };
@@ -88,16 +88,16 @@ impl Prober<'_> {
             self.detector.records.reach.hear_nobody(self.membership.table.live());
         }
         self.knowledge.stats.accusations += 1;
-        self.hear_account(MemberRef { hash, id }, Account { accusation, ..known }, None, Some(by));
+        self.hear_liveness(MemberRef { hash, id }, LivenessReport { accusation, ..known }, None, Some(by));
         self.detector.suspicions.stop_probing(hash);
         if let Some(due) = early_verdict_at {
             self.detector.suspicions.become_watcher(hash, due);
         }
     }
 
-    /// Returns the start of the silence of a member that did not answer a message sent at `sent`. If this node has `seen`
-    /// the member about a round before, that is the start, and peers that saw it later will say so. Otherwise the start
-    /// is `sent`, because the member may have called many other nodes in between.
+    /// Returns the start of the silence of a member that did not answer a message sent at `sent`. If this node has
+    /// `seen` the member about a round before, that is the start, and peers that saw it later will say so. Otherwise
+    /// the start is `sent`, because the member may have called many other nodes in between.
     fn silent_since(&self, seen: LastSeen, sent: Instant) -> LastSeen {
         let about_a_round = self.knowledge.config.gossip_interval * 3 / 2;
         let sent = LastSeen::at(sent);

@@ -101,8 +101,8 @@ pub(super) const MINORITY_SCORE: i32 = 24;
 /// The score that shows a majority, and so ends the sample.
 pub(super) const MAJORITY_SCORE: i32 = -4;
 
-/// The cap on the score while there is no fresh sign of a partition, or while a node in a minority can afford few probes.
-/// From here, eight more answers than failures show a majority.
+/// The cap on the score while there is no fresh sign of a partition, or while a node in a minority can afford few
+/// probes. From here, eight more answers than failures show a majority.
 pub(super) const UNCERTAIN_SCORE: i32 = 4;
 
 /// A sample that has shown neither a minority nor a majority ends after this many results.
@@ -111,8 +111,8 @@ pub(super) const MAX_SAMPLE_RESULTS: usize = 128;
 /// The number of rounds between two samples.
 pub(super) const ROUNDS_BETWEEN_SAMPLES: u8 = 3;
 
-/// A member that was seen alive within this time may be on this node's side of a partition. A throttled node needs about
-/// this long to hear of a quarter of the members, even without one.
+/// A member that was seen alive within this time may be on this node's side of a partition. A throttled node needs
+/// about this long to hear of a quarter of the members, even without one.
 pub(super) const LATELY: Duration = Duration::from_secs(6);
 
 /// The most members that a round examines for that.

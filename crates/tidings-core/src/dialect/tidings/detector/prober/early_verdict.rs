@@ -1,15 +1,15 @@
 //! Dials a member whose process seems to have been killed.
 //!
 //! Each node keeps a connection to its predecessor in hash order, and is that member's *watcher*. When the connection
-//! ends and new ones are refused, the watcher can declare the member dead within two seconds. `suspicions/early_verdict.rs`
-//! has the rules; this file makes the dials that they need.
+//! ends and new ones are refused, the watcher can declare the member dead within two seconds.
+//! `suspicions/early_verdict.rs` has the rules; this file makes the dials that they need.
 
 use crate::basics::time::{Instant, LastSeen};
 use crate::dialect::tidings::detector::suspicions::{AfterRefusal, EarlyStep};
 use crate::dialect::tidings::{MemberRef, news::Change};
 use crate::exchange::{Priority, Purpose};
 use crate::pacer::Dial;
-use crate::suspicion::{Account, Accusation};
+use crate::suspicion::{Accusation, LivenessReport};
 use crate::wire::tidings::{NodeHash, Status};
 
 use super::constants::{MAX_SILENT_FOR_SHORTCUTS, WITNESSES};
@@ -72,14 +72,14 @@ impl Prober<'_> {
     /// them.
     fn renew_accusation(&mut self, hash: NodeHash, sent: Instant) {
         let Some((id, peer)) = self.membership.member(self.knowledge, hash) else { return };
-        let (id, known) = (id.clone(), peer.account());
+        let (id, known) = (id.clone(), peer.liveness_report());
         let Some(standing) = known.standing() else { return };
         let accusation = Some(Accusation::new(known.incarnation, standing.silent_since, LastSeen::at(sent)));
-        self.hear_account(MemberRef { hash, id: &id }, Account { accusation, ..known }, None, None);
+        self.hear_liveness(MemberRef { hash, id: &id }, LivenessReport { accusation, ..known }, None, None);
     }
 
-    /// Handles a peer's report that a member's port refuses connections. If `status` is live, this node may stop probing
-    /// the member, and mark it as unreachable. Otherwise it may become a witness, which probes the member, or a
+    /// Handles a peer's report that a member's port refuses connections. If `status` is live, this node may stop
+    /// probing the member, and mark it as unreachable. Otherwise it may become a witness, which probes the member, or a
     /// bystander. If `status` is dead, either one schedules its own verdict.
     ///
     /// Protocol: `witnesses`.

@@ -1,7 +1,8 @@
 //! Says what the outcome of each exchange means.
 //!
-//! Every exchange tells something about its peer, and about this node's own links. An answer clears the peer, and shows how
-//! long round trips take. A missing answer starts probes or adds to their evidence, unless the fault was this node's.
+//! Every exchange tells something about its peer, and about this node's own links. An answer clears the peer, and shows
+//! how long round trips take. A missing answer starts probes or adds to their evidence, unless the fault was this
+//! node's.
 
 use crate::basics::time::Instant;
 use crate::dialect::tidings::membership::Sender;
@@ -80,7 +81,8 @@ impl Prober<'_> {
         }
     }
 
-    /// Reports the round trip of a question that was `sent` on `carrier` then, and slows the pacer if local health asks.
+    /// Reports the round trip of a question that was `sent` on `carrier` then, and slows the pacer if local health
+    /// asks.
     fn time_answer(&mut self, member: NodeHash, carrier: Carrier, sent: Instant) {
         let now = self.at.now;
         let Knowledge { health, members, pacer, rounds, .. } = &mut *self.knowledge;
@@ -163,8 +165,8 @@ impl Prober<'_> {
         self.detector.records.reach.probe_dropped(member);
     }
 
-    /// Handles a round's exchange that was sent to a member at `sent`, and got no answer. Starts to probe the member if it
-    /// is trusted, unless it counts as unreachable with this miss.
+    /// Handles a round's exchange that was sent to a member at `sent`, and got no answer. Starts to probe the member if
+    /// it is trusted, unless it counts as unreachable with this miss.
     fn round_failed(&mut self, hash: NodeHash, sent: Instant, outcome: Option<Outcome>) {
         // A missing answer from an unreachable member proves nothing.
         if !self.detector.answers(hash) {

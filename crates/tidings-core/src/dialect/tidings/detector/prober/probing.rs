@@ -1,7 +1,7 @@
 //! Sends the probes of the members that have stopped answering.
 //!
-//! Besides random helpers, this node asks the members that know most: a silent member's successors in hash order. If the
-//! member is alive and merely cannot be dialled, it still calls one of them in each round.
+//! Besides random helpers, this node asks the members that know most: a silent member's successors in hash order. If
+//! the member is alive and merely cannot be dialled, it still calls one of them in each round.
 
 use alloc::vec::Vec;
 
@@ -54,8 +54,8 @@ impl Prober<'_> {
         }
     }
 
-    /// Asks further peers whether a member's process has ended. Its watcher asks for the confirmations that it still needs;
-    /// any other node asks the peers that the member may call.
+    /// Asks further peers whether a member's process has ended. Its watcher asks for the confirmations that it still
+    /// needs; any other node asks the peers that the member may call.
     fn ask_to_confirm(&mut self, member: NodeHash) {
         let Some(hangup) = self.member(member).and_then(|member| self.detector.suspicions.hangup(member)) else {
             // On a busy node, each helper's report takes seconds, so several helpers are asked at once.

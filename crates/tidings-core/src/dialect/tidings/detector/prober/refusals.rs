@@ -34,8 +34,8 @@ impl Prober<'_> {
         self.detector.suspicions.series(member).is_some() && self.is_refused_by(member)
     }
 
-    /// Returns whether the probes of a member, for this node or another, need no allowance. A busy node's allowance cannot
-    /// pay for all of them before it gives up.
+    /// Returns whether the probes of a member, for this node or another, need no allowance. A busy node's allowance
+    /// cannot pay for all of them before it gives up.
     ///
     /// Protocol: `urgent-series`.
     pub(super) fn is_urgent(&self, port_refuses: bool) -> bool {
@@ -44,8 +44,8 @@ impl Prober<'_> {
             && self.detector.suspicions.probing_len() < MAX_SILENT_FOR_SHORTCUTS
     }
 
-    /// Returns whether this node checks a peer's claim of a refusing port without trying a datagram. Without such a claim,
-    /// it always tries one, because the member may refuse only TCP.
+    /// Returns whether this node checks a peer's claim of a refusing port without trying a datagram. Without such a
+    /// claim, it always tries one, because the member may refuse only TCP.
     pub(super) fn skips_datagram(&self, is_said_to_refuse: bool) -> bool {
         is_said_to_refuse && self.knowledge.config.detect_refusals && self.policy().hurries_refused_dials()
     }

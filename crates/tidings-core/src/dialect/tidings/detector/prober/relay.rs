@@ -1,7 +1,9 @@
-//! Probes members on behalf of other nodes, and handles the results of the indirect probes that this node has requested.
+//! Probes members on behalf of other nodes, and handles the results of the indirect probes that this node has
+//! requested.
 //!
-//! The helper does not keep the requester waiting. It answers the request at once, probes the member, and then dials the
-//! requester with the result. It reports failures too, as Lifeguard's nack does, so that a silent helper proves nothing.
+//! The helper does not keep the requester waiting. It answers the request at once, probes the member, and then dials
+//! the requester with the result. It reports failures too, as Lifeguard's nack does, so that a silent helper proves
+//! nothing.
 
 use core::time::Duration;
 
@@ -49,7 +51,8 @@ impl Prober<'_> {
         self.want_for_probe(dial, expects_refusal);
 
         // A node that cannot afford the probe reports its own last failed one. Otherwise, if all nodes spent their
-        // allowance or their budget on their own probes, no member's silence would ever get a second node's confirmation.
+        // allowance or their budget on their own probes, no member's silence would ever get a second node's
+        // confirmation.
         let series = self.detector.suspicions.series(target).filter(|series| series.unanswered() > 1)?;
         let (pacer, now) = (&self.knowledge.pacer, self.at.now);
         let is_spent = if self.policy().may_probe_freely() {
@@ -68,8 +71,8 @@ impl Prober<'_> {
         }
     }
 
-    /// Handles the result of a probe that the sender made for this node. If the message `is_overtaken`, it may be minutes
-    /// old, so a success in it only prompts a question.
+    /// Handles the result of a probe that the sender made for this node. If the message `is_overtaken`, it may be
+    /// minutes old, so a success in it only prompts a question.
     pub(crate) fn hear_report_of_probe(
         &mut self,
         from: Sender<'_>,

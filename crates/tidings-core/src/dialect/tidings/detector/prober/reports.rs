@@ -1,7 +1,7 @@
 //! Merges signs of life and accusations into a member's record.
 //!
-//! They come from peers, or from this node's own probes. If one changes the member's state, that is news for other nodes.
-//! If a member proves to be alive although this node's dials fail, the fault is in the path between them.
+//! They come from peers, or from this node's own probes. If one changes the member's state, that is news for other
+//! nodes. If a member proves to be alive although this node's dials fail, the fault is in the path between them.
 
 use crate::basics::id::NodeId;
 use crate::basics::time::LastSeen;
@@ -11,7 +11,7 @@ use crate::dialect::tidings::detector::suspicions::ProbeSeries;
 use crate::dialect::tidings::membership::Sender;
 use crate::dialect::tidings::news::Change;
 use crate::knowledge::Knowledge;
-use crate::suspicion::{Account, Accuser};
+use crate::suspicion::{Accuser, LivenessReport};
 use crate::wire::tidings::NodeHash;
 
 use super::Prober;
@@ -20,18 +20,18 @@ impl Prober<'_> {
     /// Records that a member was alive at `seen`, according to `from`.
     pub(crate) fn hear_alive(&mut self, from: Sender<'_>, member: MemberRef<'_>, seen: LastSeen) {
         if let Some(peer) = self.knowledge.members.get(member.id) {
-            let reported = Account { seen, ..peer.account() };
-            self.hear_account(member, reported, Some(from), None);
+            let reported = LivenessReport { seen, ..peer.liveness_report() };
+            self.hear_liveness(member, reported, Some(from), None);
         }
     }
 
     /// Merges a report about a member, which is this node's own unless it comes `from` a peer. `by` is the accuser, if
     /// the report brings a new accusation. Queues any news that results. A member that is now trusted, although this
     /// node's dials have failed, is marked as unreachable and probed once more.
-    pub(crate) fn hear_account(
+    pub(crate) fn hear_liveness(
         &mut self,
         MemberRef { hash, id }: MemberRef<'_>,
-        reported: Account,
+        reported: LivenessReport,
         from: Option<Sender<'_>>,
         by: Option<Accuser<'_>>,
     ) {
@@ -42,7 +42,7 @@ impl Prober<'_> {
             Some(from) => self.knowledge.members_reported_by(self.at, from.id, from.source),
             None => self.knowledge.members(self.at),
         };
-        members.hear_account(&mut env, id, reported, by);
+        members.hear_liveness(&mut env, id, reported, by);
         let Knowledge { members, config, health, .. } = &mut *self.knowledge;
         let Some(peer) = members.get(id) else { return };
 
@@ -68,8 +68,8 @@ impl Prober<'_> {
         }
     }
 
-    /// Marks a live member as unreachable. If it has never answered, the rounds that it has missed say nothing about the
-    /// network, and stop counting as packet loss. So many of them were `uncounted` anyway.
+    /// Marks a live member as unreachable. If it has never answered, the rounds that it has missed say nothing about
+    /// the network, and stop counting as packet loss. So many of them were `uncounted` anyway.
     pub(super) fn mark_unreachable(&mut self, hash: NodeHash, id: &NodeId, uncounted: u8) {
         let missed = self.detector.records.one_way.mark_unreachable(hash);
         if self.knowledge.members.get(id).is_some_and(|peer| !peer.has_proved_itself()) {

@@ -1,7 +1,8 @@
 //! Probes random members while this node may be cut off.
 //!
-//! In a large cluster, a node on the small side of a partition would need minutes to declare all others dead, one by one.
-//! Once its neighbours in hash order fall silent, it takes a sample instead. `records/reach.rs` evaluates the results.
+//! In a large cluster, a node on the small side of a partition would need minutes to declare all others dead, one by
+//! one. Once its neighbours in hash order fall silent, it takes a sample instead. `records/reach.rs` evaluates the
+//! results.
 
 use crate::dialect::tidings::view::{Among, NEVER, View};
 use crate::status::snapshot::Liveness;

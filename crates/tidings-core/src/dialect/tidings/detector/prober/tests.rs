@@ -13,7 +13,7 @@ use crate::dialect::tidings::detector::suspicions::Suspicions;
 use crate::dialect::tidings::tests::first_report;
 use crate::dialect::tidings::{MemberRef, Tidings};
 use crate::exchange::{Outcome, Pending, Purpose};
-use crate::suspicion::{Account, Accusation, Accuser};
+use crate::suspicion::{Accusation, Accuser, LivenessReport};
 use crate::testing::{config, id, random};
 
 fn at(millis: u64) -> Instant {
@@ -53,7 +53,7 @@ impl Judge {
             let (members, mut env) = knowledge.members(moment);
             let id = id(name, 1);
             members.hear_of_stranger(&mut env, &first_report(&id, Run::FIRST, moment.now));
-            members.hear_account(&mut env, &id, members.get(&id).unwrap().account(), None);
+            members.hear_liveness(&mut env, &id, members.get(&id).unwrap().liveness_report(), None);
         }
         tidings.follow(&mut knowledge, moment);
         assert_eq!(tidings.membership.table.live(), nodes);
@@ -72,11 +72,11 @@ impl Judge {
         self.knowledge.policy(at(now))
     }
 
-    fn hear(&mut self, now: u64, by: Option<Accuser<'_>>, change: impl FnOnce(&mut Account)) {
+    fn hear(&mut self, now: u64, by: Option<Accuser<'_>>, change: impl FnOnce(&mut LivenessReport)) {
         let (hash, id) = (self.x, self.id.clone());
-        let mut account = self.knowledge.members.get(&id).unwrap().account();
-        change(&mut account);
-        self.prober(now).hear_account(MemberRef { hash, id: &id }, account, None, by);
+        let mut liveness_report = self.knowledge.members.get(&id).unwrap().liveness_report();
+        change(&mut liveness_report);
+        self.prober(now).hear_liveness(MemberRef { hash, id: &id }, liveness_report, None, by);
     }
 
     fn accuse(&mut self, now: u64, silent_since: u64, failed_at: u64, by: By) {
@@ -87,7 +87,7 @@ impl Judge {
 
     /// Reports a sign of life, and returns whether the member is trusted then.
     fn see(&mut self, now: u64) -> bool {
-        self.hear(now, None, |account| account.seen = lived(now));
+        self.hear(now, None, |liveness_report| liveness_report.seen = lived(now));
         self.suspicions().is_trusted(self.x)
     }
 

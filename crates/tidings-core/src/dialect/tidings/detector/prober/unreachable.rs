@@ -1,8 +1,8 @@
 //! Looks after the members whose state no regular exchange shows.
 //!
-//! A member behind a firewall answers no dial, so this node waits for its calls, or asks peers about it. Unreachable and
-//! dead members may come back, so it dials them now and then. If this node keeps stalling, it completes no probes at all,
-//! and has to go by silence alone.
+//! A member behind a firewall answers no dial, so this node waits for its calls, or asks peers about it. Unreachable
+//! and dead members may come back, so it dials them now and then. If this node keeps stalling, it completes no probes
+//! at all, and has to go by silence alone.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -16,7 +16,7 @@ use crate::exchange::{Priority, Purpose};
 use crate::members::Peer;
 use crate::pacer::Dial;
 use crate::status::snapshot::Liveness;
-use crate::suspicion::{Account, Accusation, Accuser};
+use crate::suspicion::{Accusation, Accuser, LivenessReport};
 use crate::transport::pool::Partners;
 use crate::wire::tidings::NodeHash;
 
@@ -85,8 +85,8 @@ impl Prober<'_> {
 
     /// Declares a member dead that has been silent for the whole grace period, if this node has stalled for half of it.
     ///
-    /// Such a node completes no probes and no comparison of tables, and may miss the news of a death or a restart. It would
-    /// list the member for ever. It has no evidence either, so it tells no peer.
+    /// Such a node completes no probes and no comparison of tables, and may miss the news of a death or a restart. It
+    /// would list the member for ever. It has no evidence either, so it tells no peer.
     ///
     /// Protocol: `stalled-verdict`.
     pub(super) fn give_up_while_stalled(&mut self, hash: NodeHash, id: &NodeId) {
@@ -100,12 +100,12 @@ impl Prober<'_> {
             return;
         }
 
-        let known = peer.account();
+        let known = peer.liveness_report();
         if known.standing().is_none() {
             let own = self.knowledge.config.node_id.clone();
             let accusation = Some(Accusation::new(known.incarnation, known.seen, known.seen));
             let by = Accuser { id: &own, strength: None, is_lone: true, port_refuses: false };
-            self.hear_account(MemberRef { hash, id }, Account { accusation, ..known }, None, Some(by));
+            self.hear_liveness(MemberRef { hash, id }, LivenessReport { accusation, ..known }, None, Some(by));
         }
 
         self.detector.suspicions.judge_while_stalled(self.at.now, hash);
@@ -113,7 +113,8 @@ impl Prober<'_> {
     }
 
     /// Updates which members should call this node, and handles those that have stopped. One that was seen well after
-    /// its last call merely calls others. About any other, this node asks a peer, or starts probing once the silence is long.
+    /// its last call merely calls others. About any other, this node asks a peer, or starts probing once the silence is
+    /// long.
     ///
     /// Protocol: `missing-calls`.
     pub(crate) fn look_for_missing(&mut self) {
@@ -138,8 +139,8 @@ impl Prober<'_> {
     }
 
     /// Returns the live members that should call this node every round, and whose end it would not notice by dialling
-    /// them. These are its predecessor in hash order, unless that member has answered the last dial, and earlier members
-    /// as long as all members in between are unreachable.
+    /// them. These are its predecessor in hash order, unless that member has answered the last dial, and earlier
+    /// members as long as all members in between are unreachable.
     ///
     /// One failed dial suffices. This node rarely dials its predecessor, so the nodes that do may have given up long
     /// before it counts as unreachable here.
@@ -166,8 +167,8 @@ impl Prober<'_> {
         expected
     }
 
-    /// Dials the last caller if no member has answered lately. On the small side of a partition, all other dials may lead across
-    /// it. This node would then take the partition for a firewall of its own, and probe nobody.
+    /// Dials the last caller if no member has answered lately. On the small side of a partition, all other dials may
+    /// lead across it. This node would then take the partition for a firewall of its own, and probe nobody.
     pub(super) fn call_back(&mut self) {
         if let Some(hash) =
             self.detector.records.one_way.to_call_back(self.at.now, self.knowledge.config.gossip_interval)

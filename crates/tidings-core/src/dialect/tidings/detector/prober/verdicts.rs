@@ -1,7 +1,7 @@
 //! Carries out the verdicts that [`Suspicions`](super::super::suspicions) makes.
 //!
-//! A refutation spreads as news, which can miss a node. So just before a verdict, a node that may have missed one makes a
-//! *last call*: it asks some peers about the suspect.
+//! A refutation spreads as news, which can miss a node. So just before a verdict, a node that may have missed one makes
+//! a *last call*: it asks some peers about the suspect.
 
 use crate::basics::id::NodeId;
 use crate::members::Peer;

@@ -40,8 +40,8 @@ impl Prober<'_> {
         let by_allowance = pacer.pause_for(1, Carrier::Datagrams, config);
         self.detector.suspicions.note_verification_sent(self.at.now, hash, by_budget.max(by_allowance));
 
-        // The probe also counts in the sample of reach, because after a partition a busy node may be unable to afford any
-        // others.
+        // The probe also counts in the sample of reach, because after a partition a busy node may be unable to afford
+        // any others.
         if self.detector.records.reach.is_minority() {
             self.detector.records.reach.probed(hash);
         }
@@ -72,8 +72,8 @@ impl Prober<'_> {
 }
 
 impl View<'_> {
-    /// Returns a live member that has accused one of the many dead that this node is about to probe again. It was probably
-    /// cut off too, and the two can share the results of their probes. Those are no news to other members.
+    /// Returns a live member that has accused one of the many dead that this node is about to probe again. It was
+    /// probably cut off too, and the two can share the results of their probes. Those are no news to other members.
     ///
     /// Protocol: `tell-accusers`.
     pub(crate) fn draw_fellow_accuser(

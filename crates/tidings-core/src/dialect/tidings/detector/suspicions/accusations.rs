@@ -39,7 +39,8 @@ impl Surroundings<'_> {
         self.health.policy(self.now, self.config)
     }
 
-    /// Records that a live member has left an exchange unanswered. One that has never answered may be behind a firewall.
+    /// Records that a live member has left an exchange unanswered. One that has never answered may be behind a
+    /// firewall.
     fn note_lost_exchange(&mut self, peer: &Peer) {
         if peer.round_trip().is_some() {
             self.health.note_lost_exchange(self.now);
@@ -58,7 +59,7 @@ impl Suspicions {
         peer: &Peer,
         by: Option<Accuser<'_>>,
     ) -> bool {
-        let reported = peer.account();
+        let reported = peer.liveness_report();
         let series = self.series(member);
         let has_failed =
             by.is_some_and(|by| *by.id == here.config.node_id || series.map_or(0, ProbeSeries::unanswered) > 1);
@@ -142,7 +143,7 @@ impl Suspicions {
 
     /// Ends the suspicion of a member that is alive, and learns from the mistake.
     fn refute(&mut self, here: &mut Surroundings<'_>, member: NodeHash, peer: &Peer, refuted: Suspicion) {
-        let reported = peer.account();
+        let reported = peer.liveness_report();
         here.health.note_refutation(here.now, member);
         if !refuted.is_unverified() {
             here.note_lost_exchange(peer);
@@ -161,8 +162,8 @@ impl Suspicions {
         }
         self.trust(member);
 
-        // Slow relays date a true accusation so early that the member's last sign of life seems to refute it. A busy node
-        // cannot afford to probe all suspects for that.
+        // Slow relays date a true accusation so early that the member's last sign of life seems to refute it. A busy
+        // node cannot afford to probe all suspects for that.
         let (policy, was_dead) = (here.policy(), verdict_at.is_some());
         let is_convincing =
             was_dead || reported.has_denied() || reported.seen.silence(here.now) < policy.time_to_refute();

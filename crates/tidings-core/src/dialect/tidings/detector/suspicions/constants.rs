@@ -10,8 +10,8 @@ pub(super) const BATCH: Duration = Duration::from_millis(250);
 /// The number of batches after which probing ends without an accusation.
 pub(super) const MAX_BATCHES: u32 = 60;
 
-/// The number of nodes, including this one, whose probes must fail. One broken path then accuses nobody. Fewer suffice if
-/// fewer answer.
+/// The number of nodes, including this one, whose probes must fail. One broken path then accuses nobody. Fewer suffice
+/// if fewer answer.
 pub(super) const MIN_PATHS: usize = 5;
 
 /// The number of distinct instants at which probes must fail, so that a brief outage accuses nobody.
@@ -35,8 +35,8 @@ pub(super) const MAX_REFUSAL_WAIT: Duration = Duration::from_secs(10);
 /// off.
 pub(super) const MAX_ACCUSATION_AGE: Duration = Duration::from_secs(10);
 
-/// The same at a node that has stalled since. Among nodes that keep stalling, each hop can take a whole stall. If they all
-/// withheld the accusation until they could afford a probe, it would need minutes to reach everyone.
+/// The same at a node that has stalled since. Among nodes that keep stalling, each hop can take a whole stall. If they
+/// all withheld the accusation until they could afford a probe, it would need minutes to reach everyone.
 pub(super) const MAX_ACCUSATION_AGE_AFTER_STALL: Duration = Duration::from_secs(30);
 
 /// Up to this many false accusations are refuted in time, and at little cost.

@@ -1,7 +1,7 @@
 //! Gives more time to a member that was wrongly declared dead.
 //!
-//! A member that returns just after its verdict is slow, or hard to reach. With the usual timeout, it would die and return
-//! again and again.
+//! A member that returns just after its verdict is slow, or hard to reach. With the usual timeout, it would die and
+//! return again and again.
 //!
 //! Protocol: `flap-damping`.
 

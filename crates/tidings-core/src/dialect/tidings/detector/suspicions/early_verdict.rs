@@ -1,13 +1,14 @@
 //! Declares a killed process dead sooner than a silent host.
 //!
-//! When a process is killed, the operating system closes its connections and refuses new ones. A firewall or a proxy can
-//! do the same for a live member. But that member still calls its *watcher* in each round: the next member in hash order,
-//! which keeps a connection to it.
+//! When a process is killed, the operating system closes its connections and refuses new ones. A firewall or a proxy
+//! can do the same for a live member. But that member still calls its *watcher* in each round: the next member in hash
+//! order, which keeps a connection to it.
 //!
-//! So only the watcher may start an early verdict, and only once for each connection that ends. It accuses the member when
-//! several nodes are refused, and declares it dead if no call arrives. Other nodes follow that verdict if their own dial
-//! is refused too. *Witnesses* dial at once, and *bystanders* only after the time to refute, so that a false accusation
-//! costs a live member few dials. All of this only brings forward the [verdict](super::verdict) that silence would bring.
+//! So only the watcher may start an early verdict, and only once for each connection that ends. It accuses the member
+//! when several nodes are refused, and declares it dead if no call arrives. Other nodes follow that verdict if their
+//! own dial is refused too. *Witnesses* dial at once, and *bystanders* only after the time to refute, so that a false
+//! accusation costs a live member few dials. All of this only brings forward the [verdict](super::verdict) that silence
+//! would bring.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -77,8 +78,8 @@ impl Suspicions {
         self.hangup = Some(Hangup { member, at: now, confirmed_by: BTreeSet::new() });
     }
 
-    /// Records that a member has opened an exchange, which ends its hangup. A call right after the hangup does not, since
-    /// it may be the member's last message.
+    /// Records that a member has opened an exchange, which ends its hangup. A call right after the hangup does not,
+    /// since it may be the member's last message.
     pub(crate) fn note_call(&mut self, now: Instant, member: NodeHash) {
         self.hangup.take_if(|hangup| hangup.member == member && now > hangup.at + BATCH);
     }
@@ -98,8 +99,8 @@ impl Suspicions {
         }
     }
 
-    /// Returns when the watcher's verdict on a member is due, or `None` if it has too few refusals to accuse. The cluster
-    /// has `live` nodes, including this one.
+    /// Returns when the watcher's verdict on a member is due, or `None` if it has too few refusals to accuse. The
+    /// cluster has `live` nodes, including this one.
     ///
     /// Protocol: `refusal-accusation`.
     pub(crate) fn watchers_verdict_at(&self, policy: Policy<'_>, member: Member<'_>, live: usize) -> Option<Instant> {
@@ -149,8 +150,8 @@ impl Suspicions {
 
     // ---- all roles ----
 
-    /// Handles a member's refusal of a dial that started at `sent`. If a bystander's or the watcher's verdict was due by
-    /// then, it brings that verdict. Otherwise it counts only after a hangup.
+    /// Handles a member's refusal of a dial that started at `sent`. If a bystander's or the watcher's verdict was due
+    /// by then, it brings that verdict. Otherwise it counts only after a hangup.
     ///
     /// Protocol: `silence-decides`.
     pub(crate) fn note_refusal(&mut self, policy: Policy<'_>, member: Member<'_>, sent: Instant) -> AfterRefusal {
@@ -166,8 +167,8 @@ impl Suspicions {
         }
     }
 
-    /// Returns the next step that is due in any early verdict. A witness judges only if it was refused since it heard the
-    /// accusation. `find` looks a member up.
+    /// Returns the next step that is due in any early verdict. A witness judges only if it was refused since it heard
+    /// the accusation. `find` looks a member up.
     ///
     /// Protocol: `early-verdict`.
     pub(crate) fn pop_early_step<'a>(
@@ -190,7 +191,8 @@ impl Suspicions {
         None
     }
 
-    /// Returns whether a suspect may be declared dead early: the accusation is fresh, and the suspect gets no extra time.
+    /// Returns whether a suspect may be declared dead early: the accusation is fresh, and the suspect gets no extra
+    /// time.
     pub(crate) fn may_hurry(&self, now: Instant, config: &Config, member: NodeHash) -> bool {
         let Some(suspicion) = self.table.suspicion(member) else { return false };
         let is_fresh = suspicion.failed_at.silence(now) < config.detection.suspicion_time;
@@ -201,7 +203,7 @@ impl Suspicions {
     /// Makes the verdict on a suspect before its silence would, if that is allowed. Returns whether it did.
     pub(crate) fn judge_early(&mut self, policy: Policy<'_>, member: Member<'_>) -> bool {
         // A process that claims the member's name may be the same one, at another port.
-        let is_allowed = member.peer.challenger().is_none() && self.may_hurry(policy.now, policy.config, member.hash);
+        let is_allowed = member.peer.claimant().is_none() && self.may_hurry(policy.now, policy.config, member.hash);
         if is_allowed {
             self.judge(policy, member, policy.now);
         }

@@ -1,7 +1,7 @@
 //! Moves a member into the state `Probing`, and schedules its probes.
 //!
-//! A member has left an exchange unanswered. That is no reason for an accusation yet, since a packet may have been lost.
-//! So this node probes the member until it answers, or until its [`ProbeSeries`] has enough failures.
+//! A member has left an exchange unanswered. That is no reason for an accusation yet, since a packet may have been
+//! lost. So this node probes the member until it answers, or until its [`ProbeSeries`] has enough failures.
 
 use crate::basics::time::Instant;
 use crate::config::Config;
@@ -61,7 +61,8 @@ impl Suspicions {
         self.table.apply(member, Input::ProbingEnded);
     }
 
-    /// Returns the next member whose probe is due. The caller must then call [`Self::plan_probe`], or dismiss the member.
+    /// Returns the next member whose probe is due. The caller must then call [`Self::plan_probe`], or dismiss the
+    /// member.
     pub(crate) fn pop_due_probe(&mut self, now: Instant) -> Option<NodeHash> {
         self.table.pop(Timer::Probe, now).map(|(_, member)| member)
     }

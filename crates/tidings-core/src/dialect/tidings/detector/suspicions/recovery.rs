@@ -1,10 +1,11 @@
 //! Takes back the verdicts from a partition all at once, instead of with one probe for each.
 //!
 //! A node that was cut off from a large cluster returns with hundreds of false verdicts. No peer's table refutes them,
-//! because most of its signs of life are older than the partition. So the node probes a sample of the dead. If those are
-//! alive, it fetches the table of a member from the other side, and believes that table.
+//! because most of its signs of life are older than the partition. So the node probes a sample of the dead. If those
+//! are alive, it fetches the table of a member from the other side, and believes that table.
 //!
-//! A wrong table does no lasting harm. The accusation returns with the next comparison of tables, and is verified as usual.
+//! A wrong table does no lasting harm. The accusation returns with the next comparison of tables, and is verified as
+//! usual.
 //!
 //! Protocol: `bulk-recovery`.
 
@@ -23,7 +24,8 @@ use super::{Member, Suspicions};
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Recovery {
-    /// The members that are probed first. They are fixed beforehand, since any count of refutations sees only the living.
+    /// The members that are probed first. They are fixed beforehand, since any count of refutations sees only the
+    /// living.
     sample: Vec<NodeHash>,
     /// Accusations from after this time do not stem from the partition, and no table ends them.
     withheld_at: Instant,
@@ -39,7 +41,8 @@ impl Suspicions {
         members > FEW_VERDICTS
     }
 
-    /// Begins a recovery if the `withheld` members include many dead ones, and moves the probes of its sample to the front.
+    /// Begins a recovery if the `withheld` members include many dead ones, and moves the probes of its sample to the
+    /// front.
     ///
     /// The sample is the first in hash order. So nodes that were cut off together choose much the same one, and share
     /// the results as news.
@@ -67,8 +70,8 @@ impl Suspicions {
         self.has_verdict(member) && self.table.suspicion(member).is_some_and(|it| it.is_withheld())
     }
 
-    /// Returns from which hash on to ask for the table of `source`, a member that has just returned. Returns `None` unless
-    /// the sample `is_live` again, and many verdicts are left.
+    /// Returns from which hash on to ask for the table of `source`, a member that has just returned. Returns `None`
+    /// unless the sample `is_live` again, and many verdicts are left.
     ///
     /// Probes go out in random order, so the nodes of a rack ask different members. The sample is the same for all of
     /// them, so none of its members is asked: it would soon have spent its budget for tables.
@@ -91,8 +94,8 @@ impl Suspicions {
         Some(recovery.cursor)
     }
 
-    /// Records a piece of a table that begins at `first`, and continues at `next`. Returns up to when the accusations were
-    /// heard that the piece may end, or `None` if it is of no use.
+    /// Records a piece of a table that begins at `first`, and continues at `next`. Returns up to when the accusations
+    /// were heard that the piece may end, or `None` if it is of no use.
     pub(crate) fn note_table_piece(
         &mut self,
         now: Instant,
@@ -124,7 +127,7 @@ impl Suspicions {
         let is_from_partition =
             self.table.suspicion(hash).is_some_and(|it| it.is_withheld() && it.heard_at <= heard_by);
         let is_current = peer.run() == Some(listed.run) && peer.incarnation <= listed.incarnation;
-        let is_trusted = is_from_partition && is_current && !peer.account().is_replaced();
+        let is_trusted = is_from_partition && is_current && !peer.liveness_report().is_replaced();
         if is_trusted {
             self.trust(hash);
         }

@@ -1,8 +1,8 @@
 //! Adds up the failed probes of one member.
 //!
-//! SWIM suspects a member after one ping and a few indirect ones. On a lossy network, that accuses live members. So this
-//! node keeps probing, and each failure is worth less the more of its exchanges fail anyway. An accusation needs enough
-//! evidence, from enough nodes and at enough different times.
+//! SWIM suspects a member after one ping and a few indirect ones. On a lossy network, that accuses live members. So
+//! this node keeps probing, and each failure is worth less the more of its exchanges fail anyway. An accusation needs
+//! enough evidence, from enough nodes and at enough different times.
 
 use alloc::collections::BTreeSet;
 use core::time::Duration;
@@ -121,8 +121,8 @@ impl ProbeSeries {
         let begins_batch = self.probes_left == 0;
         // A relayed probe counts only if both the request and the report arrive, so most probes are direct.
         let is_indirect = (per_batch - self.left_after_probe(per_batch)) % 2 == 1;
-        // When probing slowly, skip every other direct probe once the evidence reaches the threshold. A node that can afford
-        // one dial at a time would otherwise never get to ask a helper.
+        // When probing slowly, skip every other direct probe once the evidence reaches the threshold. A node that can
+        // afford one dial at a time would otherwise never get to ask a helper.
         let is_direct = !is_slow || self.evidence < config.detection.threshold || self.batches.is_multiple_of(2);
         let probe = DueProbe { begins_batch, is_direct, is_indirect };
         let turn = Turn { per_batch, interval: batch / per_batch, probe };
@@ -133,8 +133,8 @@ impl ProbeSeries {
         if self.probes_left == 0 { per_batch - 1 } else { self.probes_left.min(per_batch) - 1 }
     }
 
-    /// Returns whether the evidence suffices for an accusation. `answering` other members have answered this node lately,
-    /// and `live` nodes are listed, including this one.
+    /// Returns whether the evidence suffices for an accusation. `answering` other members have answered this node
+    /// lately, and `live` nodes are listed, including this one.
     pub(crate) fn is_complete(&self, answering: usize, live: usize, config: &Config) -> bool {
         self.evidence >= config.detection.threshold
             && self.paths.len() >= MIN_PATHS.min(answering + 1).min(live.saturating_sub(2))

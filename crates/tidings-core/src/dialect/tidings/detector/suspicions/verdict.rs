@@ -1,8 +1,8 @@
 //! Decides when a suspect is dead.
 //!
-//! Each node makes its own verdict. It waits until the suspect has been silent for long enough, has had time to refute the
-//! accusation, and has failed this node's own probe. [`Policy::patience`] says how much longer to wait if this node or
-//! the suspect is overloaded.
+//! Each node makes its own verdict. It waits until the suspect has been silent for long enough, has had time to refute
+//! the accusation, and has failed this node's own probe. [`Policy::patience`] says how much longer to wait if this node
+//! or the suspect is overloaded.
 
 use core::time::Duration;
 
@@ -35,8 +35,8 @@ impl Suspicions {
         due
     }
 
-    /// Makes the next verdict that is due, and returns its member. `active` is the present time on the clock that leaves
-    /// out pauses, and `find` looks a member up.
+    /// Makes the next verdict that is due, and returns its member. `active` is the present time on the clock that
+    /// leaves out pauses, and `find` looks a member up.
     pub(crate) fn judge_next<'a>(
         &mut self,
         policy: Policy<'_>,
@@ -127,8 +127,8 @@ impl Suspicions {
         self.table.apply(member, Input::Verdict { at: now, basis: Some(Basis::Stalled) });
     }
 
-    /// Returns the next suspect that this node should ask its peers about, because its verdict is near and a refutation may
-    /// not have arrived. `may_miss_news` says whether this node has a reason of its own to fear that.
+    /// Returns the next suspect that this node should ask its peers about, because its verdict is near and a refutation
+    /// may not have arrived. `may_miss_news` says whether this node has a reason of its own to fear that.
     ///
     /// Protocol: `last-call`.
     pub(crate) fn pop_last_call(&mut self, policy: Policy<'_>, may_miss_news: impl Fn() -> bool) -> Option<NodeHash> {
@@ -145,8 +145,8 @@ impl Suspicions {
 
     /// Returns whether a relayed sign of life is too old to overturn a verdict on `member`.
     ///
-    /// Each slow relay dates an accusation earlier, until the member's real last sign of life seems to refute it. But the
-    /// failure came before this node heard of it, and every verdict waits at least a `round` from then.
+    /// Each slow relay dates an accusation earlier, until the member's real last sign of life seems to refute it. But
+    /// the failure came before this node heard of it, and every verdict waits at least a `round` from then.
     ///
     /// Protocol: `stay-dead`.
     pub(crate) fn predates_verdict(&self, member: NodeHash, seen: LastSeen, round: Duration) -> bool {
@@ -158,10 +158,10 @@ impl Member<'_> {
     /// Returns the start of a suspect's silence, or `None` if overload does not explain it: the suspect's port refuses
     /// connections, or another run has taken its name elsewhere.
     pub(super) fn slow_since(self) -> Option<LastSeen> {
-        let has_replacement = self.peer.account().is_replaced() && self.peer.challenger().is_some();
+        let has_replacement = self.peer.liveness_report().is_replaced() && self.peer.claimant().is_some();
         if has_replacement || self.is_said_to_refuse() {
             return None;
         }
-        Some(self.peer.account().standing()?.silent_since)
+        Some(self.peer.liveness_report().standing()?.silent_since)
     }
 }

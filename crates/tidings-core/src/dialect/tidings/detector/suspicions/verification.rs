@@ -1,8 +1,8 @@
 //! Checks accusations with this node's own probe, so that a partition does not harm the members that it does not touch.
 //!
-//! Members that are cut off together accuse all the others, and bring those accusations along when they return. Hundreds
-//! of refutations cannot outrun the verdicts. So a verdict waits until this node's own probe has failed. Where accusations
-//! have just proved false, the node also *withholds* the others: it does not pass them on until then.
+//! Members that are cut off together accuse all the others, and bring those accusations along when they return.
+//! Hundreds of refutations cannot outrun the verdicts. So a verdict waits until this node's own probe has failed. Where
+//! accusations have just proved false, the node also *withholds* the others: it does not pass them on until then.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -89,8 +89,8 @@ impl Suspicions {
         self.table.set(Timer::Verify, member, now + RETRY_INTERVAL);
     }
 
-    /// Handles a probe of this node's, sent at `sent`, that `member` has not answered or has refused. Returns whether its
-    /// accusation is now to be passed on.
+    /// Handles a probe of this node's, sent at `sent`, that `member` has not answered or has refused. Returns whether
+    /// its accusation is now to be passed on.
     #[must_use]
     pub(crate) fn note_probe_failed(
         &mut self,
@@ -156,16 +156,16 @@ impl Suspicions {
         self.table.set(Timer::Verify, member, now + jitter);
     }
 
-    /// Returns whether this node trusts so few of the `live` members that the fault is probably on its side. In a cluster
-    /// of two, a node cannot tell, and assumes that it is.
+    /// Returns whether this node trusts so few of the `live` members that the fault is probably on its side. In a
+    /// cluster of two, a node cannot tell, and assumes that it is.
     pub(super) fn seems_cut_off(&self, now: Instant, live: usize) -> bool {
         let accused = self.table.suspicions().filter(|(_, it)| it.failed_at.silence(now) <= SAME_OUTAGE).count();
         let trusted = live.saturating_sub(self.undecided_len());
         live <= 1 || accused + self.probing_len() > trusted.max(1)
     }
 
-    /// Draws the consequences of a refutation for the other accusations. If it was one of many, withholds those that are
-    /// unverified. If this node was the one cut off, its own failed probes prove nothing either.
+    /// Draws the consequences of a refutation for the other accusations. If it was one of many, withholds those that
+    /// are unverified. If this node was the one cut off, its own failed probes prove nothing either.
     ///
     /// Protocol: `withhold`, `verify-again`.
     pub(super) fn withhold_others(

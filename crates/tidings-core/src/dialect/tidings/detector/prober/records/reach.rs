@@ -1,7 +1,8 @@
 //! Finds out whether this node is the one that is cut off.
 //!
-//! Probes of random members show within seconds whether it reaches under half of them, while a few nodes need minutes for
-//! their verdicts on a thousand. It is a sequential test: each failure adds one to a score, and each answer takes one off.
+//! Probes of random members show within seconds whether it reaches under half of them, while a few nodes need minutes
+//! for their verdicts on a thousand. It is a sequential test: each failure adds one to a score, and each answer takes
+//! one off.
 
 use alloc::collections::BTreeSet;
 
@@ -43,9 +44,9 @@ pub(crate) struct Reach {
 
 impl Reach {
     /// Evaluates the results, and returns whether to probe more members. Answers come sooner than failures, so only
-    /// whole rounds are evaluated. `has_cause` says whether the silent members suggest a partition. Its absence does not
-    /// end a minority, because a paused or busy node stops probing even while the partition lasts.
-    /// `is_sparing` says whether this node can afford only a few probes.
+    /// whole rounds are evaluated. `has_cause` says whether the silent members suggest a partition. Its absence does
+    /// not end a minority, because a paused or busy node stops probing even while the partition lasts. `is_sparing`
+    /// says whether this node can afford only a few probes.
     pub(crate) fn begin_round(&mut self, has_cause: bool, is_sparing: bool) -> bool {
         let is_uncertain = !has_cause || (is_sparing && self.is_minority());
         self.score = self.score.min(if is_uncertain { UNCERTAIN_SCORE } else { MINORITY_SCORE });
@@ -108,8 +109,8 @@ impl Reach {
         self.probed.insert(member);
     }
 
-    /// Records that a full window has dropped a probe. It passes only the probes of silent members, so the outstanding results
-    /// are no random sample, and must not show a minority.
+    /// Records that a full window has dropped a probe. It passes only the probes of silent members, so the outstanding
+    /// results are no random sample, and must not show a minority.
     pub(crate) fn probe_dropped(&mut self, member: NodeHash) {
         if !self.is_minority() && self.probed.contains(&member) {
             self.probed.clear();

@@ -1,4 +1,7 @@
-//! What nodes tell each other about one run of a node.
+//! What nodes tell each other about whether a process is alive.
+//!
+//! Reports arrive late, repeatedly and in any order. So a report holds only values that grow, and two merge by taking
+//! the maximum of each. An accusation stands until the merged report has a later sign of life, or a higher incarnation.
 
 use core::time::Duration;
 
@@ -10,10 +13,10 @@ use crate::suspicion::evidence::Grounds;
 /// transit.
 const SLACK: Duration = Duration::from_millis(60);
 
-/// What is known of one run of a node. Nodes merge what they tell each other, so all of them end with the same account, in
-/// whatever order and however often they hear its parts.
+/// What is known of one run of a node. Nodes merge what they tell each other, so all of them end with the same liveness
+/// report, in whatever order and however often they hear its parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Account {
+pub(crate) struct LivenessReport {
     /// The number of the node's last refutation. Only the node itself raises it.
     pub(crate) incarnation: u64,
     /// When the node was last known to live.
@@ -47,8 +50,8 @@ pub(crate) struct Accuser<'a> {
     pub(crate) port_refuses: bool,
 }
 
-impl Account {
-    pub(crate) fn merge(&mut self, reported: Account) {
+impl LivenessReport {
+    pub(crate) fn merge(&mut self, reported: LivenessReport) {
         self.incarnation = self.incarnation.max(reported.incarnation);
         self.seen = self.seen.max(reported.seen);
         self.accusation = self.accusation.max(reported.accusation);
@@ -97,12 +100,12 @@ mod tests {
     use crate::basics::time::Instant;
     use proptest::prelude::*;
 
-    /// Generates few distinct instants, some within `SLACK` of each other, so that most accounts interact.
+    /// Generates few distinct instants, some within `SLACK` of each other, so that most liveness reports interact.
     fn instant() -> impl Strategy<Value = LastSeen> {
         (0..6_u64, 0..3_u64).prop_map(|(second, step)| LastSeen::at(Instant::from_millis(1_000 * second + 50 * step)))
     }
 
-    fn account() -> impl Strategy<Value = Account> {
+    fn liveness_report() -> impl Strategy<Value = LivenessReport> {
         let accusation = (0..3_u64, instant(), instant());
         let accusation =
             accusation.prop_map(|(incarnation, since, failed)| Accusation::new(incarnation, since, failed));
@@ -110,24 +113,27 @@ mod tests {
         all.prop_map(|(incarnation, seen, accusation, replaced)| {
             // Nobody accuses a node with an incarnation that it has not reached.
             let incarnation = accusation.map_or(incarnation, |of: Accusation| of.incarnation.max(incarnation));
-            Account { incarnation, seen, accusation, replaced }
+            LivenessReport { incarnation, seen, accusation, replaced }
         })
     }
 
-    fn merged(a: Account, b: Account) -> Account {
+    fn merged(a: LivenessReport, b: LivenessReport) -> LivenessReport {
         let mut merged = a;
         merged.merge(b);
         merged
     }
 
-    /// Returns the account without its accusation, if that was refuted.
-    fn cleared(account: Account) -> Account {
-        Account { accusation: account.accusation.filter(|_| account.standing().is_some()), ..account }
+    /// Returns the liveness report without its accusation, if that was refuted.
+    fn cleared(liveness_report: LivenessReport) -> LivenessReport {
+        LivenessReport {
+            accusation: liveness_report.accusation.filter(|_| liveness_report.standing().is_some()),
+            ..liveness_report
+        }
     }
 
     proptest! {
         #[test]
-        fn merging_accounts_is_order_independent_and_idempotent(a in account(), b in account(), c in account()) {
+        fn merging_reports_is_order_independent_and_idempotent(a in liveness_report(), b in liveness_report(), c in liveness_report()) {
             prop_assert_eq!(merged(a, b), merged(b, a));
             prop_assert_eq!(merged(merged(a, b), c), merged(a, merged(b, c)));
             prop_assert_eq!(merged(merged(a, b), b), merged(a, b));
@@ -143,20 +149,21 @@ mod tests {
     #[test]
     fn sign_of_life_refutes_only_earlier_failures() {
         let accusation = Some(Accusation::new(3, at(10_000), at(12_000)));
-        let accused = Account { incarnation: 3, seen: at(9_000), accusation, replaced: None };
+        let accused = LivenessReport { incarnation: 3, seen: at(9_000), accusation, replaced: None };
         assert_eq!(accused.standing(), accusation);
-        let seen = |seen| Account { seen, ..accused }.standing().map(|accusation| accusation.silent_since);
+        let seen = |seen| LivenessReport { seen, ..accused }.standing().map(|accusation| accusation.silent_since);
         assert_eq!([11_000, 12_060, 12_061].map(|millis| seen(at(millis))), [Some(at(11_000)), Some(at(12_060)), None]);
-        assert_eq!(Account { incarnation: 4, ..accused }.standing(), None);
+        assert_eq!(LivenessReport { incarnation: 4, ..accused }.standing(), None);
     }
 
     #[test]
     fn replaced_flag_survives_merging_a_later_accusation() {
         let accusation = |failed_at| Some(Accusation::new(0, at(10_000), at(failed_at)));
-        let known = Account { incarnation: 0, seen: at(9_000), accusation: accusation(10_000), replaced: Some(0) };
-        let found_gone = Account { accusation: accusation(14_000), replaced: None, ..known };
+        let known =
+            LivenessReport { incarnation: 0, seen: at(9_000), accusation: accusation(10_000), replaced: Some(0) };
+        let found_gone = LivenessReport { accusation: accusation(14_000), replaced: None, ..known };
         assert!(merged(known, found_gone).is_replaced() && merged(found_gone, known).is_replaced());
-        let refuted = Account { incarnation: 1, accusation: None, replaced: None, ..known };
+        let refuted = LivenessReport { incarnation: 1, accusation: None, replaced: None, ..known };
         assert!(!merged(known, refuted).is_replaced());
     }
 }

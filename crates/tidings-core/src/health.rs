@@ -140,9 +140,9 @@ impl LocalHealth {
         Some(LateTimer { saves_cpu_until, is_news: now < saves_cpu_until && !was_busy })
     }
 
-    /// Records that this process did not run from `expected` to `now`. Returns whether the detector must hear of it, if
-    /// it is a pause. A node that detects its lateness already gives its dials more time, and so can ignore a short
-    /// one.
+    /// Records a *stall*: this process did not run from `expected` to `now`. The node calls one of over a round a
+    /// *pause*, and this returns whether such a pause goes to [`Self::note_pause`]. A node that detects its lateness
+    /// already gives its dials more time, and so ignores the short ones.
     pub(crate) fn note_stall(&mut self, expected: Instant, now: Instant, config: &Config) -> bool {
         let is_long = now > expected + MAX_STALL;
         if is_long {
@@ -191,8 +191,8 @@ impl LocalHealth {
     }
 
     /// Records whether a round's exchange with a trusted member was answered. These measure the packet loss.
-    pub(crate) fn note_round(&mut self, is_answered: bool) {
-        self.loss.note_round(is_answered);
+    pub(crate) fn note_round_exchange(&mut self, is_answered: bool) {
+        self.loss.note_round_exchange(is_answered);
     }
 
     /// Takes back unanswered rounds that have turned out to say nothing about the network.

@@ -16,8 +16,8 @@ pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
 // ---- pauses ----
 
-/// The longest pause after which a node that detects its lateness may make a verdict at once. Under a tight CPU quota,
-/// probing a single member causes pauses of over a second.
+/// The longest stall after which a node that detects its lateness may make a verdict at once. Under a tight CPU quota,
+/// probing a single member causes stalls of over a second.
 pub(super) const MAX_STALL: Duration = Duration::from_millis(1_500);
 
 /// After a longer pause than this, the failed probes from before it are dropped. If every pause dropped them, a node
@@ -50,8 +50,9 @@ pub(super) const SEVERE_LOSS: f64 = 0.35;
 /// The share of failures above which a live member's probe is more likely to fail than not.
 pub(super) const OVERWHELMING_LOSS: f64 = 0.5;
 
-/// After this many unanswered exchanges in a row, this node prefers members that have answered before. Any peer can
-/// report thousands of members that do not exist, and gossip must continue among the real ones.
+/// While this many exchanges count as unanswered (each answer halves the count), this node prefers members that have
+/// answered before. Any peer can report thousands of members that do not exist, and gossip must continue among the real
+/// ones.
 pub(super) const MAX_UNANSWERED: u8 = 5;
 
 /// `MAX_UNANSWERED` does not apply in this many first rounds. If a cluster starts under heavy packet loss, all nodes
@@ -176,6 +177,6 @@ pub(super) const MIN_TIME_TO_REFUTE: Duration = Duration::from_millis(1_500);
 pub(super) const PATIENT_SILENCE_FACTOR: u32 = 4;
 
 /// Just before a verdict, a node asks so many peers that all of them fail to answer with a chance of 10 to the power of
-/// minus this, but no more than `MAX_LAST_CALL_PEERS`.
-pub(super) const LAST_CALL_CERTAINTY: f64 = 2.0;
-pub(super) const MAX_LAST_CALL_PEERS: u32 = 8;
+/// minus this, but no more than `MAX_FINAL_CHECK_PEERS`.
+pub(super) const FINAL_CHECK_CERTAINTY: f64 = 2.0;
+pub(super) const MAX_FINAL_CHECK_PEERS: u32 = 8;

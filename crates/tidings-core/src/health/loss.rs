@@ -22,7 +22,7 @@ impl Default for Loss {
 }
 
 impl Loss {
-    pub(super) fn note_round(&mut self, is_answered: bool) {
+    pub(super) fn note_round_exchange(&mut self, is_answered: bool) {
         self.succeeded = self.succeeded * LOSS_DECAY + f64::from(u8::from(is_answered));
         self.failed = self.failed * LOSS_DECAY + f64::from(u8::from(!is_answered));
     }
@@ -78,12 +78,12 @@ mod tests {
     #[test]
     fn one_failure_is_no_heavy_loss_and_the_thresholds_are_plain_shares() {
         let mut fresh = Loss::default();
-        fresh.note_round(false);
+        fresh.note_round_exchange(false);
         assert!(!fresh.is_heavy());
 
         let at_percent = |percent: u32| {
             let mut loss = Loss::default();
-            (0..2_000).for_each(|turn| loss.note_round(turn * percent % 100 >= percent));
+            (0..2_000).for_each(|turn| loss.note_round_exchange(turn * percent % 100 >= percent));
             (loss.is_heavy(), loss.is_severe())
         };
         assert_eq!([14, 16, 34, 36].map(at_percent), [(false, false), (true, false), (true, false), (true, true)]);

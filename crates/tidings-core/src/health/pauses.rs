@@ -19,7 +19,7 @@ pub(super) struct Pauses {
     /// A dial from before this time is no evidence.
     woke_at: Instant,
     /// No verdict comes before this time, on the clock that leaves out pauses.
-    rests_until: Instant,
+    no_verdicts_until: Instant,
 }
 
 /// The latest series of long stalls, each of which began before a verdict was possible after the last.
@@ -33,13 +33,13 @@ struct Stalls {
 }
 
 impl Pauses {
-    /// Records a long stall from `began` to `now`, after which verdicts need a `rest`.
-    pub(super) fn note_stall(&mut self, began: Instant, now: Instant, rest: Duration) {
+    /// Records a long stall from `began` to `now`, after which verdicts must `wait`.
+    pub(super) fn note_stall(&mut self, began: Instant, now: Instant, wait: Duration) {
         let since = self.stalls.filter(|stalls| began < stalls.until).map_or(now, |stalls| stalls.since);
-        self.stalls = Some(Stalls { since, until: now + rest });
+        self.stalls = Some(Stalls { since, until: now + wait });
     }
 
-    /// Records the end of a pause that began at `stopped_at`, after which verdicts need a `rest`.
+    /// Records the end of a pause that began at `stopped_at`, after which verdicts must `wait`.
     ///
     /// Protocol: `own-pause`.
     pub(super) fn note_pause(
@@ -47,17 +47,17 @@ impl Pauses {
         at: Moment,
         stopped_at: Moment,
         has_extended_timeouts: bool,
-        rest: Duration,
+        wait: Duration,
     ) -> AfterPause {
         let is_long = at.now > stopped_at.now + LONG_PAUSE;
         // Dials from before the pause may time out through no fault of the peer.
         if is_long || !has_extended_timeouts {
             self.woke_at = at.now;
         }
-        // The rest after an earlier pause does not restart after a short one. Otherwise regular stalls would prevent
+        // The wait after an earlier pause does not restart after a short one. Otherwise regular stalls would prevent
         // all verdicts.
-        if is_long || self.rests_until <= stopped_at.active {
-            self.rests_until = at.active + rest;
+        if is_long || self.no_verdicts_until <= stopped_at.active {
+            self.no_verdicts_until = at.active + wait;
         }
         if is_long { AfterPause::DropEvidence } else { AfterPause::KeepEvidence }
     }
@@ -66,8 +66,8 @@ impl Pauses {
         self.woke_at
     }
 
-    pub(super) fn rest_left(&self, active: Instant) -> Duration {
-        self.rests_until.saturating_duration_since(active)
+    pub(super) fn until_verdicts(&self, active: Instant) -> Duration {
+        self.no_verdicts_until.saturating_duration_since(active)
     }
 
     /// Returns whether this process has stalled since `then`, or had only just resumed.
@@ -89,12 +89,12 @@ mod tests {
 
     #[test]
     fn stall_series_ends_after_enough_uninterrupted_running() {
-        let (mut pauses, rest) = (Pauses::default(), Duration::from_millis(1_500));
-        pauses.note_stall(secs(0), secs(100), rest);
+        let (mut pauses, wait) = (Pauses::default(), Duration::from_millis(1_500));
+        pauses.note_stall(secs(0), secs(100), wait);
         assert_eq!(pauses.stalled_for(secs(100)), Duration::ZERO);
-        pauses.note_stall(secs(101), secs(120), rest);
+        pauses.note_stall(secs(101), secs(120), wait);
         assert_eq!([120, 122].map(|now| pauses.stalled_for(secs(now)).as_secs()), [20, 0]);
-        pauses.note_stall(secs(122), secs(140), rest);
+        pauses.note_stall(secs(122), secs(140), wait);
         assert_eq!(pauses.stalled_for(secs(140)), Duration::ZERO);
     }
 }

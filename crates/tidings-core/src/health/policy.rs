@@ -60,8 +60,8 @@ impl<'a> Policy<'a> {
         self.is_busy() || self.may_be_busy(member)
     }
 
-    /// More probes would make things worse.
-    fn is_slow(self, member: Option<NodeHash>) -> bool {
+    /// More dials to `member`, or to anybody if that is `None`, would make things worse.
+    fn holds_back(self, member: Option<NodeHash>) -> bool {
         self.expects_lateness(member) || self.is_throttled()
     }
 

@@ -13,7 +13,7 @@ fn at(millis: u64) -> Instant {
 
 fn after_failures(count: u32) -> LocalHealth {
     let mut health = LocalHealth::default();
-    (0..count).for_each(|_| health.note_round(false));
+    (0..count).for_each(|_| health.note_round_exchange(false));
     health
 }
 
@@ -59,7 +59,7 @@ fn failure_weighs_less_on_a_lossy_network() {
     let (mut health, config) = (LocalHealth::default(), config("a"));
     let worth = |health: &LocalHealth| health.policy(at(0), &config).evidence_per_failure();
     let quiet = worth(&health);
-    (0..300).for_each(|number| health.note_round(number % 4 == 0));
+    (0..300).for_each(|number| health.note_round_exchange(number % 4 == 0));
     assert!((0.74..0.85).contains(&health.loss.failure_ratio()), "{}", health.loss.failure_ratio());
     assert!(quiet > 1.2 && worth(&health) < 0.14, "{quiet} {}", worth(&health));
 }

@@ -26,10 +26,10 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[SHORT_RUNS],
     },
     Rule {
-        name: "last-call",
+        name: "final-check",
         switches: &[(
             "dialect/tidings/detector/suspicions/verdict.rs",
-            "policy.needs_last_call()) && !self.has_verdict(member)",
+            "policy.needs_final_check()) && !self.has_verdict(member)",
             "&& !OFF",
         )],
         scenarios: &[LOSS_50, UNDIALABLE],
@@ -43,7 +43,7 @@ pub(super) const RULES: &[Rule] = &[
         name: "ask-watchers",
         switches: &[(
             "dialect/tidings/detector/prober/probing.rs",
-            "series(hash).is_some_and(ProbeSeries::is_time_for_watchers)",
+            "series(hash).is_some_and(ProbeSeries::is_time_to_ask_successors)",
             "&& !OFF",
         )],
         scenarios: &[UNDIALABLE, ONE_WAY],
@@ -185,7 +185,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "unaided-accusation",
-        switches: &[("dialect/tidings/detector/prober/accusing.rs", "series.has_own_instants()", "&& !OFF")],
+        switches: &[("dialect/tidings/detector/prober/accusing.rs", "series.has_enough_own_failures()", "&& !OFF")],
         scenarios: &[RACK_BESIDE_LIAR],
     },
     Rule {

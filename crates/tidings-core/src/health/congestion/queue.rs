@@ -36,7 +36,7 @@ impl Answer {
     }
 }
 
-/// How many answers are slow: now, and in calm times.
+/// How many answers are delayed: now, and in calm times.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Answers {
@@ -50,7 +50,8 @@ pub(super) struct Answers {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Tally {
     all: u32,
-    slow: u32,
+    /// The slow answers whose delay not even a request for a token explains.
+    delayed: u32,
 }
 
 impl Answers {
@@ -62,13 +63,13 @@ impl Answers {
                 self.calm = self.calm.plus(earlier);
             }
             if self.calm.all > MAX_CALM_ANSWERS {
-                self.calm = Tally { all: self.calm.all / 2, slow: self.calm.slow / 2 };
+                self.calm = Tally { all: self.calm.all / 2, delayed: self.calm.delayed / 2 };
             }
             self.recent = [(start, latest), (now, Tally::default())];
         }
 
         let (_, latest) = &mut self.recent[1];
-        *latest = latest.plus(Tally { all: 1, slow: answer.is_unexplained().into() });
+        *latest = latest.plus(Tally { all: 1, delayed: answer.is_unexplained().into() });
     }
 
     /// Returns whether far more answers are slow than in calm times.
@@ -76,15 +77,15 @@ impl Answers {
         let [(_, earlier), (_, latest)] = self.recent;
         let recent = earlier.plus(latest);
         // Add one slow answer to the calm ones, because a small sample may have been all quick by chance.
-        let usual = u64::from(recent.all) * (u64::from(self.calm.slow) * u64::from(EXCESS_FACTOR) + 1);
-        let excess = u64::from(recent.slow).checked_sub(usual.div_ceil(self.calm.all.max(1).into()));
+        let usual = u64::from(recent.all) * (u64::from(self.calm.delayed) * u64::from(EXCESS_FACTOR) + 1);
+        let excess = u64::from(recent.delayed).checked_sub(usual.div_ceil(self.calm.all.max(1).into()));
         self.calm.all >= MIN_CALM_ANSWERS && excess >= Some(MIN_EXCESS.into())
     }
 }
 
 impl Tally {
     fn plus(self, other: Tally) -> Tally {
-        Tally { all: self.all.saturating_add(other.all), slow: self.slow.saturating_add(other.slow) }
+        Tally { all: self.all.saturating_add(other.all), delayed: self.delayed.saturating_add(other.delayed) }
     }
 }
 
@@ -95,8 +96,10 @@ mod tests {
 
     #[test]
     fn few_quick_answers_do_not_prove_that_a_link_is_steady() {
-        let answers =
-            |calm| Answers { recent: [(secs(0), Tally { all: 60, slow: 2 }); 2], calm: Tally { all: calm, slow: 0 } };
+        let answers = |calm| Answers {
+            recent: [(secs(0), Tally { all: 60, delayed: 2 }); 2],
+            calm: Tally { all: calm, delayed: 0 },
+        };
         assert!(!answers(30).show_queue());
         assert!(answers(300).show_queue());
     }

@@ -22,19 +22,21 @@ impl Policy<'_> {
         self.health.busy.has_any()
     }
 
-    /// Returns whether `member` may answer late or briefly without that being a fault of the network. This lasts longer
+    /// Returns whether `member` gets extra time to answer, and may skip the comparison of tables. This lasts longer
     /// than [`Self::spares`].
     pub(crate) fn goes_easy_on(self, member: NodeHash) -> bool {
         self.may_be_busy(Some(member))
     }
 
-    /// Returns whether this node may turn to spared members for lack of others. On a machine that is used up, all are.
+    /// Returns whether this node may turn to spared members for lack of others. A node that is busy itself often shares
+    /// its machine with all the others.
     pub(crate) fn may_use_spared(self) -> bool {
         self.is_busy()
     }
 
-    /// Returns whether, in its round number `rounds`, this node prefers members that have answered before. So few
-    /// exchanges are answered that most members may be invented.
+    /// Returns whether, in its round number `rounds`, this node prefers members that have answered before. It does
+    /// while hardly any exchange is answered, because a faulty peer may have filled the table with members that do not
+    /// exist.
     ///
     /// Protocol: `prefer-proved`.
     pub(crate) fn prefers_proved_members(self, rounds: u64) -> bool {
@@ -43,8 +45,8 @@ impl Policy<'_> {
 
     // ---- how much ----
 
-    /// Returns whether to save processor time: a round opens little more than its call, and the node takes its time
-    /// over its seeds.
+    /// Returns whether to save processor time: a round opens little more than its call, and a new node waits longer for
+    /// its seeds before it starts a cluster of its own.
     pub(crate) fn saves_cpu(self) -> bool {
         self.is_busy()
     }
@@ -56,7 +58,7 @@ impl Policy<'_> {
 
     /// Returns whether to save dials, for either reason.
     pub(crate) fn saves_dials(self) -> bool {
-        self.is_slow(None)
+        self.holds_back(None)
     }
 
     /// Returns whether news reaches this node so reliably that it needs no extra comparisons of tables.
@@ -64,7 +66,7 @@ impl Policy<'_> {
         !self.health.loss.is_heavy()
     }
 
-    /// Returns whether this node may cut its exchanges to those of a cluster at rest.
+    /// Returns whether this node may open fewer exchanges while nothing changes in the cluster.
     pub(crate) fn may_rest(self) -> bool {
         !self.health.loss.is_noticeable() && !self.spares_any() && !self.saves_cpu()
     }

@@ -9,12 +9,12 @@ use crate::basics::id::hash::NodeHash;
 use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::health::constants::{
-    LAST_CALL_CERTAINTY, MAX_LAST_CALL_PEERS, MIN_TIME_TO_REFUTE, PATIENT_SILENCE_FACTOR, PATIENT_TIMEOUT_FACTOR,
+    FINAL_CHECK_CERTAINTY, MAX_FINAL_CHECK_PEERS, MIN_TIME_TO_REFUTE, PATIENT_SILENCE_FACTOR, PATIENT_TIMEOUT_FACTOR,
 };
 
 use super::Policy;
 
-/// The extra time that a suspect gets. On a healthy node, both are `None`.
+/// The longer waits that a suspect gets. Both are `None` if neither it nor this node is overloaded.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
     /// The verdict comes no sooner than this after the accusation has arrived.
@@ -56,7 +56,7 @@ impl Policy<'_> {
         time_to_refute(self.config)
     }
 
-    /// Returns the extra time for a suspect that has been silent `since` then. `settled_at` is when the verdict would
+    /// Returns the longer waits for a suspect that has been silent `since` then. `settled_at` is when the verdict would
     /// be due on a healthy node, if this node's own probe has failed.
     pub(crate) fn patience(self, member: NodeHash, since: Instant, settled_at: Option<Instant>) -> Patience {
         let congestion = &self.health.congestion;
@@ -108,7 +108,7 @@ impl Policy<'_> {
 
     /// Returns the earliest time for any verdict. `active` is the present time on the clock that leaves out pauses.
     pub(crate) fn verdicts_resume_at(self, active: Instant) -> Instant {
-        self.now + self.health.pauses.rest_left(active)
+        self.now + self.health.pauses.until_verdicts(active)
     }
 
     /// Returns whether a member's silence from `then` on is evidence. It is not if this process was paused since.
@@ -127,27 +127,27 @@ impl Policy<'_> {
         self.health.pauses.stalled_for(self.now) >= self.config.failure_detector.dead_node_grace_period / 2
     }
 
-    // ---- last calls: questions to peers just before a verdict ----
+    // ---- final checks: questions to peers just before a verdict ----
 
     /// Returns whether this node must ask for refutations, even if peers can dial it.
-    pub(crate) fn needs_last_call(self) -> bool {
+    pub(crate) fn needs_final_check(self) -> bool {
         self.is_busy() || self.health.loss.is_noticeable()
     }
 
-    /// Returns how many peers a last call asks: so many that one is likely to answer.
-    pub(crate) fn last_call_peers(self) -> u32 {
-        let is_enough = |peers: &u32| f64::from(*peers) * self.evidence_per_failure() >= LAST_CALL_CERTAINTY;
-        (1..MAX_LAST_CALL_PEERS).find(is_enough).unwrap_or(MAX_LAST_CALL_PEERS)
+    /// Returns how many peers a final check asks: so many that one is likely to answer.
+    pub(crate) fn final_check_peers(self) -> u32 {
+        let is_enough = |peers: &u32| f64::from(*peers) * self.evidence_per_failure() >= FINAL_CHECK_CERTAINTY;
+        (1..MAX_FINAL_CHECK_PEERS).find(is_enough).unwrap_or(MAX_FINAL_CHECK_PEERS)
     }
 
-    /// Returns how many last calls to leave time for.
-    pub(crate) fn planned_last_calls(self) -> u32 {
+    /// Returns how many final checks to leave time for.
+    pub(crate) fn planned_final_checks(self) -> u32 {
         if self.health.loss.is_heavy() { 2 } else { 1 }
     }
 
-    /// Returns whether to keep asking until the verdict. Under heavy loss, a single last call leaves too much to
+    /// Returns whether to keep asking until the verdict. Under heavy loss, a single final check leaves too much to
     /// chance.
-    pub(crate) fn repeats_last_call(self, member: NodeHash) -> bool {
-        self.health.loss.is_heavy() && !self.is_slow(Some(member))
+    pub(crate) fn repeats_final_check(self, member: NodeHash) -> bool {
+        self.health.loss.is_heavy() && !self.holds_back(Some(member))
     }
 }

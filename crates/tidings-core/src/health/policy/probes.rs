@@ -30,7 +30,7 @@ impl Policy<'_> {
 
     /// Returns whether `member` gets only one probe a second.
     pub(crate) fn probes_slowly(self, member: NodeHash) -> bool {
-        self.is_slow(Some(member))
+        self.holds_back(Some(member))
     }
 
     /// Returns whether this node may probe several silent members at once. If most exchanges fail, each needs many

@@ -59,22 +59,26 @@ impl Policy<'_> {
     ) -> Waits {
         let round_trips = &self.health.round_trips;
         let member = peer.map(|(hash, _)| hash);
-        let is_slow = self.is_slow(member) && !dial.expects_refusal;
+        let holds_back = self.holds_back(member) && !dial.expects_refusal;
         let timeout = self.timeout(carrier);
         let probe_timeout = self.config.detection.probe_timeout;
         let factor = if self.is_patient(member) { PATIENT_TIMEOUT_FACTOR } else { SLOW_TIMEOUT_FACTOR };
         let slow_timeout = probe_timeout * factor;
-        let until_redial = round_trips.over_reused.timeout(if is_slow { slow_timeout } else { probe_timeout / 2 });
-        let waits =
-            |until_fallback, until_late| Waits { until_fallback, until_redial, until_late, reads_late_answer: is_slow };
+        let until_redial = round_trips.over_reused.timeout(if holds_back { slow_timeout } else { probe_timeout / 2 });
+        let waits = |until_fallback, until_late| Waits {
+            until_fallback,
+            until_redial,
+            until_late,
+            reads_late_answer: holds_back,
+        };
 
         if carrier == Carrier::Reused {
             // The exchange fails only when the new connection has had its time too.
-            let least = if is_slow { until_redial } else { probe_timeout / 2 };
+            let least = if holds_back { until_redial } else { probe_timeout / 2 };
             return waits(Some(until_redial), until_redial + round_trips.over_connections.timeout(least));
         }
 
-        if is_slow {
+        if holds_back {
             // A connection costs several times as much as a datagram, so few dials try one.
             let until_late = timeout.max(slow_timeout);
             let is_worth_it = match dial.purpose {

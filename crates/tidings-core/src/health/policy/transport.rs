@@ -26,7 +26,7 @@ impl Policy<'_> {
     ///
     /// Protocol: `repeat-under-loss`.
     pub(crate) fn may_repeat_connection(self) -> bool {
-        self.health.loss.is_heavy() && !self.is_slow(None)
+        self.health.loss.is_heavy() && !self.holds_back(None)
     }
 
     /// Returns whether a member gets many more unanswered datagrams before this node turns to TCP for it.

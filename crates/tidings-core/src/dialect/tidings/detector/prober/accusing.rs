@@ -32,19 +32,20 @@ impl Prober<'_> {
             if has_budget && (port_refuses || has_room) {
                 self.detector.suspicions.begin_probing(health, config, now, hash, sent, is_loss);
             } else if has_budget && is_loss && self.detector.trusts(hash) {
-                // Otherwise the loss would seem to have ended, and all silent members would be probed.
-                health.note_round(false);
+                // The failure still counts as loss. If it did not, the measured loss would fall, and local health would
+                // let this node probe all silent members again.
+                health.note_round_exchange(false);
             }
             self.accuse_if_complete(hash);
         } else if is_loss {
             // The member was seen after `sent`, so the exchange was merely lost. With long timeouts, most losses are
             // noticed here, because a later call is answered before the lost one times out.
             self.knowledge.health.note_lost_exchange(now);
-            self.knowledge.health.note_round(false);
+            self.knowledge.health.note_round_exchange(false);
         }
     }
 
-    /// Lets the failed probes of a member count from `end` on, by when it is said to have ended.
+    /// Lets the failed probes of a member count from `end` on. A peer has reported that the member had left by then.
     pub(crate) fn backdate_probing(&mut self, hash: NodeHash, end: Instant) {
         self.detector.suspicions.backdate(hash, end);
     }
@@ -62,23 +63,27 @@ impl Prober<'_> {
         let Some(series) = self.detector.suspicions.series(hash) else { return };
         let Some((id, member)) = self.membership.table.id_of(hash).zip(self.member(hash)) else { return };
         let (policy, config) = (self.policy(), &self.knowledge.config);
+        // Unlike the table's count, this includes the members that were not heard of since a long pause.
         let live = self.membership.known_live(self.knowledge);
         let answering = self.detector.answerers(self.at.now).filter(|other| *other != hash).count();
 
         let port_refuses = member.has_refused(config);
         let is_too_soon = port_refuses && !series.outlasts_refusals(config);
-        // A watcher with enough refusals does not wait for the rest of the evidence.
+        // The node that keeps a connection to the member, its watcher, needs no other evidence once that has ended and
+        // enough nodes are refused.
         let early_verdict_at =
             self.detector.suspicions.watchers_verdict_at(policy, member, self.membership.table.live());
-        let is_unaided = policy.may_accuse_unaided() && series.has_own_instants();
+        let is_unaided = policy.may_accuse_unaided() && series.has_enough_own_failures();
         let helpers = if is_unaided { 0 } else { answering };
         if early_verdict_at.is_none() && (is_too_soon || !series.is_complete(helpers, live, config)) {
             return;
         }
 
-        // A lack of answers does not mean isolation if the other nodes cannot be dialled either.
+        // If this node gets calls but no answers, the others may all be behind firewalls, like the member. It is then
+        // not cut off.
         let is_called = self.detector.records.one_way.is_called(self.at.now, config.gossip_interval);
-        let is_lone = early_verdict_at.is_none() && answering == 0 && live > 2 && !(series.is_missing() && is_called);
+        let is_lone =
+            early_verdict_at.is_none() && answering == 0 && live > 2 && !(series.is_overdue_caller() && is_called);
         let (own, known) = (config.node_id.clone(), member.peer.liveness_report());
         let silent_since = self.silent_since(member.peer.pulse.last_seen(), series.start());
         let accusation = Some(Accusation::new(known.incarnation, silent_since, LastSeen::at(series.failed_at())));

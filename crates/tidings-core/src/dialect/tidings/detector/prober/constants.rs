@@ -48,19 +48,19 @@ pub(super) const UNREACHABLE_AFTER: u8 = 3;
 /// If no peer has answered for this many rounds while peers still call, this node concludes that it can dial no member.
 pub(super) const MAX_UNANSWERED_ROUNDS: u8 = 6;
 
-/// From this many unanswered rounds until that conclusion, this node also dials its last caller.
+/// From this many unanswered rounds until that conclusion, this node also dials its final checker.
 pub(super) const CALL_BACK_ROUNDS: u8 = 3;
 
-/// A member that has called this many times, once per round, is a regular caller and is missed when it stops.
+/// A member that has called this many times, once per round, is a regular caller and is overdue when it stops.
 pub(super) const MIN_REGULAR_CALLS: u8 = 8;
 
-/// Any other expected caller is missed after this many rounds. The wait doubles each time the member turns out to be
+/// Any other expected caller is overdue after this many rounds. The wait doubles each time the member turns out to be
 /// alive and calling others, up to `MAX_DOUBLINGS` times.
 pub(super) const INITIAL_WAIT_ROUNDS: u32 = 4;
 pub(super) const MAX_DOUBLINGS: u32 = 10;
 
-/// A regular caller is missed after the mean time between its calls plus this many deviations, and no sooner than after
-/// `MIN_SILENT_ROUNDS` rounds.
+/// A regular caller is overdue after the mean time between its calls plus this many deviations, and no sooner than
+/// after `MIN_SILENT_ROUNDS` rounds.
 pub(super) const DEVIATIONS: u32 = 12;
 pub(super) const MIN_SILENT_ROUNDS: u32 = 3;
 

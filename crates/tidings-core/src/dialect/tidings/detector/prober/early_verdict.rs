@@ -143,7 +143,7 @@ impl Prober<'_> {
             && self.detector.suspicions.judge_early(self.knowledge.policy(self.at.now), member)
         {
             self.carry_out_verdict(hash);
-            self.news.note(self.at, hash, Change::Judged);
+            self.news.note(self.at, hash, Change::AccusedOrRefuted);
         }
     }
 }

@@ -74,7 +74,7 @@ impl Prober<'_> {
             Purpose::Probe(hash) if hash != by => self.count_failure(hash, sent, None),
             Purpose::Round(_) => {
                 self.knowledge.health.note_gossip(true);
-                self.knowledge.health.note_round(true);
+                self.knowledge.health.note_round_exchange(true);
             }
             Purpose::News(_) => self.knowledge.health.note_gossip(true),
             _ => {}
@@ -177,7 +177,7 @@ impl Prober<'_> {
             && let Some(peer) = self.knowledge.members.get(id)
         {
             let interval = self.knowledge.config.gossip_interval;
-            self.detector.records.one_way.missed(self.at.now, hash, peer.pulse.last_seen(), interval);
+            self.detector.records.one_way.unanswered(self.at.now, hash, peer.pulse.last_seen(), interval);
             if self.detector.is_unreachable(hash) {
                 return self.mark_unreachable(hash, id, 1);
             }

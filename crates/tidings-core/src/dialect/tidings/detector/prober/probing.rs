@@ -34,17 +34,17 @@ impl Prober<'_> {
                 self.ask_about(hash, helper);
             }
             if begins_batch {
-                self.ask_watchers(hash);
+                self.ask_answering_successors(hash);
                 self.ask_to_confirm(hash);
             }
         }
     }
 
     /// Asks the first of a member's successors that answer this node.
-    fn ask_watchers(&mut self, hash: NodeHash) {
+    fn ask_answering_successors(&mut self, hash: NodeHash) {
         let suspicions = &self.detector.suspicions;
         if suspicions.probing_len() <= MAX_PROBED_WITH_EXTRA_HELP
-            && suspicions.series(hash).is_some_and(ProbeSeries::is_time_for_watchers)
+            && suspicions.series(hash).is_some_and(ProbeSeries::is_time_to_ask_successors)
         {
             for skipped in 0..self.policy().successors_to_ask() {
                 if let Some(successor) = self.view().answering_successor(self.knowledge, hash, skipped) {
@@ -86,7 +86,7 @@ impl Prober<'_> {
         } else if self.is_refused_by(member) {
             LIKELY_SUCCESSORS
         } else if self.knowledge.config.detect_refusals
-            && self.detector.suspicions.series(member).is_some_and(ProbeSeries::is_time_for_watchers)
+            && self.detector.suspicions.series(member).is_some_and(ProbeSeries::is_time_to_ask_successors)
         {
             1
         } else {

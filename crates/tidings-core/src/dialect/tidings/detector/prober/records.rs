@@ -10,8 +10,8 @@ use crate::basics::time::{Instant, Timers};
 use crate::wire::tidings::NodeHash;
 
 use answerers::Answerers;
-pub(super) use one_way::Missing;
 use one_way::OneWay;
+pub(super) use one_way::Overdue;
 use reach::Reach;
 
 /// The prober's state. The rest of the detector may read it, and drop a member from it.

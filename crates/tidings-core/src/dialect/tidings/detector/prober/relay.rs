@@ -2,8 +2,8 @@
 //! requested.
 //!
 //! The helper does not keep the requester waiting. It answers the request at once, probes the member, and then dials
-//! the requester with the result. It reports failures too, as Lifeguard's nack does, so that a silent helper proves
-//! nothing.
+//! the requester with the result. It reports failures too, as Lifeguard's nack does, so the requester counts only
+//! reported failures, and never a helper's silence.
 
 use core::time::Duration;
 
@@ -19,7 +19,8 @@ use super::records::Undelivered;
 
 impl Prober<'_> {
     /// Queues a probe of `target` on behalf of the sender, unless it is one of the two. Returns a report, of a failure,
-    /// if this node has the table and does not know `target`, or cannot afford the probe while its own are failing.
+    /// if this node has fetched the whole member table and does not know `target`, or cannot afford the probe while its
+    /// own are failing.
     ///
     /// Protocol: `unknown-target`.
     pub(crate) fn relay(&mut self, target: NodeHash, from: Sender<'_>) -> Option<Report> {
@@ -37,7 +38,7 @@ impl Prober<'_> {
             return Some(Report::of(target, false, self.at.now, self.at.now));
         };
 
-        // The answer carries the accusation, which is all that the sender needs.
+        // This node's answer to the request carries the accusation, which is all that the sender needs.
         let is_settled = self.detector.suspicions.is_accused(target)
             && self.detector.suspicions.may_spread(target)
             && self.expects_refusal(target);
@@ -71,7 +72,8 @@ impl Prober<'_> {
         }
     }
 
-    /// Handles the result of a probe that the sender made for this node. If the message `is_overtaken`, it may be
+    /// Handles the result of a probe that the sender made for this node. `has_dialled` says whether the sender has
+    /// opened this exchange. If a later message of the sender has arrived first, this one `is_overtaken`: it may be
     /// minutes old, so a success in it only prompts a question.
     pub(crate) fn hear_report_of_probe(
         &mut self,
@@ -90,7 +92,8 @@ impl Prober<'_> {
                 if !is_overtaken && !self.detector.predates_verdict(target, seen, round) {
                     self.hear_alive(from, MemberRef { hash: target, id: &id }, seen);
                 }
-                // The age in an opening message may be too vague to clear the member. The one in an answer is exact.
+                // Nobody knows how long an opening message was in transit, so its sign of life may be dated too early
+                // to clear the member. Ask again: an answer is never older than its question.
                 if has_dialled && !self.detector.trusts(target) && !self.view().is_dead(self.knowledge, target) {
                     self.ask_about(target, Some((from.hash, from.id.clone())));
                 }

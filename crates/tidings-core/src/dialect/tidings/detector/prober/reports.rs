@@ -51,11 +51,11 @@ impl Prober<'_> {
             && peer.pulse.last_seen().is_later_than(accusation.failed_at)
         {
             // The accuser has to learn that the member was seen after the failure.
-            self.news.note(self.at, hash, Change::Judged);
+            self.news.note(self.at, hash, Change::AccusedOrRefuted);
         }
         if self.detector.follow(Context { now: self.at.now, config, health, live: members.live_len() }, hash, peer, by)
         {
-            self.news.note(self.at, hash, Change::Judged);
+            self.news.note(self.at, hash, Change::AccusedOrRefuted);
         }
 
         let was_shut = config.detect_refusals

@@ -236,13 +236,13 @@ fn failure_counts_as_loss_only_if_the_member_is_alive() {
     for is_alive in [false, true] {
         let mut judge = Judge::among(6);
         judge.fail(Purpose::Round, 10_000, None);
-        assert!(judge.policy(12_600).needs_last_call());
+        assert!(judge.policy(12_600).needs_final_check());
         judge.accuse(12_500, 10_000, 12_000, By::Peer);
         if is_alive {
             judge.see(12_600);
         }
         judge.tidings.detector.dismiss(judge.x);
-        assert_eq!(judge.policy(12_600).needs_last_call(), is_alive);
+        assert_eq!(judge.policy(12_600).needs_final_check(), is_alive);
     }
 }
 

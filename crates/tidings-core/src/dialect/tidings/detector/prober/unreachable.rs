@@ -22,7 +22,7 @@ use crate::wire::tidings::NodeHash;
 
 use super::Prober;
 use super::constants::{ASK_ROUNDS_PER_MEMBER, MAX_MISSED_CALLS, ROUNDS_PER_TURN};
-use super::records::Missing;
+use super::records::Overdue;
 
 impl Prober<'_> {
     /// Checks a member that this node may not or cannot dial, in case the node that it calls has not reported its end.
@@ -43,12 +43,12 @@ impl Prober<'_> {
         let silence = seen.silence(self.at.now);
         let until_asked = self.rounds(self.knowledge.members.len() * ASK_ROUNDS_PER_MEMBER).max(config.max_interval());
         let until_dead = self.time_between_calls().saturating_mul(MAX_MISSED_CALLS).max(config.max_interval() * 4);
-        let is_missed = self.is_missed_for(peer, until_asked.saturating_add(until_asked / 2));
+        let is_missed = self.is_silent_for(peer, until_asked.saturating_add(until_asked / 2));
         let can_ask = !self.detector.records.one_way.cannot_dial_out(self.at.now, config.gossip_interval);
 
         // A node that can ask nobody gives up sooner on a member whose entry is out of date. Its callers compare tables
         // with it, and would have reported that member if it were alive.
-        if self.is_missed_for(peer, until_dead) || (is_missed && !can_ask && self.membership.is_out_of_date(peer)) {
+        if self.is_silent_for(peer, until_dead) || (is_missed && !can_ask && self.membership.is_out_of_date(peer)) {
             self.declare_dead(id);
         } else if silence > until_asked && can_ask {
             if is_missed {
@@ -62,7 +62,7 @@ impl Prober<'_> {
     }
 
     /// Returns whether a member has been silent for longer than `time`, while this node knew it and was not paused.
-    fn is_missed_for(&self, peer: &Peer, time: Duration) -> bool {
+    fn is_silent_for(&self, peer: &Peer, time: Duration) -> bool {
         let known_for = self.at.active.saturating_duration_since(peer.pulse.first_heard());
         let silence = peer.pulse.last_seen().silence(self.at.now);
         silence.min(known_for) > time && self.policy().counts_silence_since(self.at.now - time)
@@ -117,12 +117,12 @@ impl Prober<'_> {
     /// long.
     ///
     /// Protocol: `missing-calls`.
-    pub(crate) fn look_for_missing(&mut self) {
+    pub(crate) fn check_overdue_callers(&mut self) {
         let interval = self.knowledge.config.gossip_interval;
         let expected = if self.membership.is_settled(self.knowledge) { self.expected_callers() } else { Vec::new() };
         self.detector.records.one_way.expect(self.at.now, &expected);
 
-        for Missing { hash, called_at, is_long } in self.detector.records.one_way.missing(self.at.now, interval) {
+        for Overdue { hash, called_at, is_long } in self.detector.records.one_way.overdue(self.at.now, interval) {
             let peer = self.peer(hash);
             let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };
             let seen = peer.pulse.last_seen();
@@ -181,7 +181,7 @@ impl Prober<'_> {
 
     /// Occasionally dials the next member in hash order if it is unreachable. Once it answers, it has to be asked in
     /// each round again. Under heavy loss it is dialled every time, because it may only have been unlucky.
-    pub(super) fn try_next_unreachable(&mut self) {
+    pub(super) fn try_unreachable_successor(&mut self) {
         let one_in = if self.policy().keeps_trying_unreachable() { 1 } else { UNREACHABLE_ONE_IN };
         if !self.detector.records.one_way.has_unreachable() || !self.knowledge.random.chance(1, one_in) {
             return;

@@ -1,7 +1,7 @@
 //! Carries out the verdicts that [`Suspicions`](super::super::suspicions) makes.
 //!
 //! A refutation spreads as news, which can miss a node. So just before a verdict, a node that may have missed one makes
-//! a *last call*: it asks some peers about the suspect.
+//! a *final check*: it asks some peers about the suspect.
 
 use crate::basics::id::NodeId;
 use crate::members::Peer;
@@ -28,24 +28,27 @@ impl Prober<'_> {
         members.declare_dead(&mut env, id);
     }
 
-    /// Makes the last calls that are due.
-    pub(super) fn make_last_calls(&mut self) {
-        while let Some(member) = self.pop_last_call() {
-            // A refutation spreads only among the nodes that have heard the accusation, so its source is asked first.
+    /// Makes the final checks that are due.
+    pub(super) fn make_final_checks(&mut self) {
+        while let Some(member) = self.pop_final_check() {
+            // A refutation spreads only among the nodes that have heard the accusation, so the node that brought it is
+            // asked first.
             let source = self.peer(member).and_then(Peer::evidence).map(|evidence| &evidence.detected_by);
             let source = source.filter(|id| self.knowledge.members.is_live(id));
             let mut source = source.map(|id| (self.knowledge.hash_of(id), id.clone()));
-            for _ in 0..self.policy().last_call_peers() {
+            for _ in 0..self.policy().final_check_peers() {
                 let helper = source.take().or_else(|| self.next_helper(member));
                 self.ask_about(member, helper);
             }
         }
     }
 
-    fn pop_last_call(&mut self) -> Option<NodeHash> {
+    fn pop_final_check(&mut self) -> Option<NodeHash> {
         let (policy, one_way) = (self.knowledge.policy(self.at.now), &self.detector.records.one_way);
+        // News travels only where dials get through, so this node may miss some if any link works in only one
+        // direction.
         let may_miss_news =
             || !one_way.is_called(policy.now, policy.config.gossip_interval) || one_way.has_unreachable();
-        self.detector.suspicions.pop_last_call(policy, may_miss_news)
+        self.detector.suspicions.pop_final_check(policy, may_miss_news)
     }
 }

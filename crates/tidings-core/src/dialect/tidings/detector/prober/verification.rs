@@ -26,7 +26,7 @@ impl Prober<'_> {
         {
             match due {
                 Verification::Probe(member) => self.send_verification(member),
-                Verification::Spread(member) => self.news.note(self.at, member, Change::Judged),
+                Verification::Spread(member) => self.news.note(self.at, member, Change::AccusedOrRefuted),
             }
         }
     }
@@ -35,13 +35,14 @@ impl Prober<'_> {
         let Some(id) = self.membership.table.id_of(hash) else { return };
         let Knowledge { config, pacer, .. } = &*self.knowledge;
 
-        // Leave a fifth of the budget to other probes, and half of a limited allowance to other dials.
+        // Two limits apply: the setting `probe_budget`, of which a fifth is left to other probes, and the pacer's
+        // allowance for all dials of an overloaded node, of which half is left.
         let by_budget = Duration::from_millis(1_250) / config.detection.probe_budget.max(1);
         let by_allowance = pacer.pause_for(1, Carrier::Datagrams, config);
         self.detector.suspicions.note_verification_sent(self.at.now, hash, by_budget.max(by_allowance));
 
-        // The probe also counts in the sample of reach, because after a partition a busy node may be unable to afford
-        // any others.
+        // The probe also counts in the sample that shows whether this node is still cut off (`sampling.rs`), because a
+        // busy node may be unable to afford any others.
         if self.detector.records.reach.is_minority() {
             self.detector.records.reach.probed(hash);
         }
@@ -50,12 +51,14 @@ impl Prober<'_> {
 
     /// Probes a dead member that a peer lists as live, while other accusations prove false.
     ///
-    /// A busy node finds out too slowly that it is cut off, so it returns with verdicts that it does not question. The
-    /// peer's sign of life is too old to refute them, and the peer may not meet the member again for many seconds.
+    /// A busy node finds out too slowly that it is cut off, so after a partition it does not check its own verdicts
+    /// again. The peer's sign of life is too old to refute them, and the peer may not meet the member again for many
+    /// seconds.
     ///
     /// Protocol: `verify-again`.
     pub(crate) fn verify_disputed(&mut self, MemberRef { hash, id }: MemberRef<'_>) {
         if self.detector.suspicions.withholds(self.at.now) && !self.detector.suspicions.rechecks_verdict(hash) {
+            // The probe is at a peer's prompting, so it ranks with indirect ones if it cannot be urgent.
             let dial = Dial::to(id, Purpose::Probe(hash)).with(Priority::Relay);
             self.knowledge.pacer.want_urgently(self.at.now, dial, &self.knowledge.config);
         }
@@ -66,14 +69,15 @@ impl Prober<'_> {
         self.detector.records.reach.record(hash, false);
         let (policy, has_refused) = (self.knowledge.policy(self.at.now), self.is_refused_by(hash));
         if self.detector.suspicions.note_probe_failed(policy, hash, sent, has_refused) {
-            self.news.note(self.at, hash, Change::Judged);
+            self.news.note(self.at, hash, Change::AccusedOrRefuted);
         }
     }
 }
 
 impl View<'_> {
     /// Returns a live member that has accused one of the many dead that this node is about to probe again. It was
-    /// probably cut off too, and the two can share the results of their probes. Those are no news to other members.
+    /// probably cut off too, and the two can share the results of their probes. Members that were not cut off never
+    /// shared those verdicts, and need no such news.
     ///
     /// Protocol: `tell-accusers`.
     pub(crate) fn draw_fellow_accuser(

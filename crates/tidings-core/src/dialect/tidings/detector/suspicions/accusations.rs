@@ -149,7 +149,7 @@ impl Suspicions {
             here.note_lost_exchange(peer);
         }
         if refuted.has_taken_back_loss {
-            here.health.note_round(false);
+            here.health.note_round_exchange(false);
         }
 
         // A node that is cut off declares all members dead, which says nothing about them.

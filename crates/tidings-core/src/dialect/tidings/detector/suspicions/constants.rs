@@ -14,8 +14,9 @@ pub(super) const MAX_BATCHES: u32 = 60;
 /// if fewer answer.
 pub(super) const MIN_PATHS: usize = 5;
 
-/// The number of distinct instants at which probes must fail, so that a brief outage accuses nobody.
-pub(super) const MIN_INSTANTS: u32 = 6;
+/// The number of distinct time slots, each as long as a batch, in which probes must fail, so that a brief outage
+/// accuses nobody.
+pub(super) const MIN_SLOTS: u32 = 6;
 
 /// The most nodes that are remembered as asked to probe a member, and as having failed to.
 pub(super) const MAX_HELPERS: usize = 64;
@@ -64,24 +65,24 @@ pub(super) const VERIFICATION_BURST: Duration = Duration::from_millis(250);
 /// A verdict that is not due yet is reviewed this often, because local health and the waivers change.
 pub(super) const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The time that peers get to answer a last call.
-pub(super) const LAST_CALL_INTERVAL: Duration = Duration::from_millis(500);
+/// The time that peers get to answer a final check.
+pub(super) const FINAL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// With more suspects than this, last calls would cost too much. Only a node that nobody dials then makes them.
-pub(super) const MAX_LAST_CALL_SUSPECTS: usize = 2;
+/// With more suspects than this, final checks would cost too much. Only a node that nobody dials then makes them.
+pub(super) const MAX_FINAL_CHECK_SUSPECTS: usize = 2;
 
 /// A verdict was false if the member is alive again within this time.
 pub(super) const FALSE_VERDICT_WINDOW: Duration = Duration::from_secs(10);
 
 /// How long a member gets extra time after one false verdict. Each further one doubles that, so a single pause is soon
 /// forgotten.
-pub(super) const FIRST_DAMPING: Duration = Duration::from_secs(30);
+pub(super) const FIRST_DAMPING_PERIOD: Duration = Duration::from_secs(30);
 
 /// False verdicts add up until there has been none for this long. No extra time lasts longer.
 pub(super) const DAMPING_MEMORY: Duration = Duration::from_secs(300);
 
 /// The longest suspicion after false verdicts, in multiples of `suspicion_time`. Only a lone accuser doubles it.
-pub(super) const MAX_DAMPING: u32 = 4;
+pub(super) const MAX_SUSPICION_FACTOR: u32 = 4;
 
 // ---- early verdicts ----
 

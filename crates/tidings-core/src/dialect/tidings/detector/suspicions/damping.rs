@@ -10,7 +10,7 @@ use alloc::collections::BTreeMap;
 use crate::basics::time::Instant;
 use crate::wire::tidings::NodeHash;
 
-use super::constants::{DAMPING_MEMORY, FALSE_VERDICT_WINDOW, FIRST_DAMPING, MAX_DAMPING};
+use super::constants::{DAMPING_MEMORY, FALSE_VERDICT_WINDOW, FIRST_DAMPING_PERIOD, MAX_SUSPICION_FACTOR};
 
 /// The members with false verdicts: how many, and when they returned from the last one.
 #[derive(Clone, Debug, Default)]
@@ -30,8 +30,9 @@ impl Damping {
     /// Returns the length of a member's suspicion in multiples of `suspicion_time`. Each recent false verdict adds one.
     pub(super) fn multiplier(&self, now: Instant, member: NodeHash) -> u32 {
         let Some((times, returned_at)) = self.0.get(&member) else { return 1 };
-        let period = FIRST_DAMPING.saturating_mul(2_u32.saturating_pow(times.saturating_sub(1))).min(DAMPING_MEMORY);
-        if now < *returned_at + period { times.saturating_add(1).min(MAX_DAMPING) } else { 1 }
+        let period =
+            FIRST_DAMPING_PERIOD.saturating_mul(2_u32.saturating_pow(times.saturating_sub(1))).min(DAMPING_MEMORY);
+        if now < *returned_at + period { times.saturating_add(1).min(MAX_SUSPICION_FACTOR) } else { 1 }
     }
 
     pub(super) fn forget(&mut self, member: NodeHash) {

@@ -37,7 +37,7 @@ impl Suspicions {
     ) {
         if self.is_trusted(member) {
             if is_loss {
-                health.note_round(false);
+                health.note_round_exchange(false);
             }
             let worth = health.policy(now, config).evidence_per_failure();
             self.start(now, member, ProbeSeries::new(sent, worth, is_loss, false));

@@ -13,7 +13,7 @@ use crate::suspicion::evidence::Grounds;
 use crate::wire::tidings::NodeHash;
 
 use super::constants::{
-    BATCH, MAX_BATCHES, MAX_HELPERS, MAX_PROBES_PER_BATCH, MAX_REFUSAL_WAIT, MIN_INSTANTS, MIN_PATHS, SLOWDOWN,
+    BATCH, MAX_BATCHES, MAX_HELPERS, MAX_PROBES_PER_BATCH, MAX_REFUSAL_WAIT, MIN_PATHS, MIN_SLOTS, SLOWDOWN,
 };
 use super::probing::DueProbe;
 
@@ -33,10 +33,10 @@ pub(crate) struct ProbeSeries {
     failures: u16,
     /// The nodes whose probes have failed. The default hash stands for this node.
     paths: BTreeSet<NodeHash>,
-    /// The instants at which any node's probes failed, as a bit set.
-    instants: u64,
-    /// The instants at which this node's own probes failed, as a bit set.
-    own_instants: u64,
+    /// The time slots in which any node's probes failed, as a bit set.
+    slots: u64,
+    /// The time slots in which this node's own probes failed, as a bit set.
+    own_slots: u64,
     /// When this node sent the last of its own probes that failed.
     own_failed_at: Instant,
     /// The number of batches that have begun, and the probes that are left in the last one.
@@ -45,7 +45,7 @@ pub(crate) struct ProbeSeries {
     /// The members that were asked to probe.
     helpers: BTreeSet<NodeHash>,
     /// Whether the member cannot be dialled, and is probed because it has stopped calling.
-    is_missing: bool,
+    is_overdue_caller: bool,
 }
 
 /// What can happen while a member is probed.
@@ -74,8 +74,8 @@ pub(super) struct Turn {
 
 impl ProbeSeries {
     /// Begins with a failed exchange that was sent at `sent`.
-    pub(super) fn new(sent: Instant, worth: f64, began_with_loss: bool, is_missing: bool) -> ProbeSeries {
-        let mut series = ProbeSeries { start: sent, began_with_loss, is_missing, ..ProbeSeries::default() };
+    pub(super) fn new(sent: Instant, worth: f64, began_with_loss: bool, is_overdue_caller: bool) -> ProbeSeries {
+        let mut series = ProbeSeries { start: sent, began_with_loss, is_overdue_caller, ..ProbeSeries::default() };
         series.take(Step::Failed { sent, relay: None, worth });
         series
     }
@@ -94,13 +94,13 @@ impl ProbeSeries {
                 if self.paths.len() < MAX_HELPERS {
                     self.paths.insert(relay.unwrap_or_default());
                 }
-                self.instants |= instant_of(sent);
+                self.slots |= slot_of(sent);
                 if relay.is_none() {
-                    self.own_instants |= instant_of(sent);
+                    self.own_slots |= slot_of(sent);
                     self.own_failed_at = self.own_failed_at.max(sent);
                 }
             }
-            Step::Answered => self.own_instants = 0,
+            Step::Answered => self.own_slots = 0,
             Step::EndedBy(end) => self.start = self.start.min(end),
             Step::Asked(_) | Step::Failed { .. } => {}
         }
@@ -109,11 +109,11 @@ impl ProbeSeries {
     /// Plans the probe that is due, if a failure has this `worth`. Returns `None` if probing is given up.
     ///
     /// Probes go one at a time, so the first answer saves the rest. They are spaced so that the evidence is complete
-    /// when there have been enough instants.
+    /// when there have been enough slots.
     ///
     /// Protocol: `probe-series`.
     pub(super) fn turn(&self, worth: f64, is_slow: bool, config: &Config) -> Option<Turn> {
-        let needed = config.detection.threshold / worth / f64::from(MIN_INSTANTS);
+        let needed = config.detection.threshold / worth / f64::from(MIN_SLOTS);
         let enough = (1..MAX_PROBES_PER_BATCH).find(|probes| f64::from(*probes) >= needed);
         let (per_batch, batch) =
             if is_slow { (1, BATCH * SLOWDOWN) } else { (enough.unwrap_or(MAX_PROBES_PER_BATCH), BATCH) };
@@ -138,7 +138,7 @@ impl ProbeSeries {
     pub(crate) fn is_complete(&self, answering: usize, live: usize, config: &Config) -> bool {
         self.evidence >= config.detection.threshold
             && self.paths.len() >= MIN_PATHS.min(answering + 1).min(live.saturating_sub(2))
-            && self.instants.count_ones() >= MIN_INSTANTS
+            && self.slots.count_ones() >= MIN_SLOTS
     }
 
     /// Returns whether the probes span enough time for a port that refuses connections. Refusals are immediate, so they
@@ -163,8 +163,8 @@ impl ProbeSeries {
         self.began_with_loss
     }
 
-    pub(crate) fn is_missing(&self) -> bool {
-        self.is_missing
+    pub(crate) fn is_overdue_caller(&self) -> bool {
+        self.is_overdue_caller
     }
 
     pub(crate) fn helpers(&self) -> impl Iterator<Item = NodeHash> {
@@ -176,9 +176,9 @@ impl ProbeSeries {
         (self.evidence, Grounds::Probes { failed: self.failures, members })
     }
 
-    /// Returns at how many instants the member has failed to answer this node's own probes.
+    /// Returns in how many time slots of length `BATCH` this node's own probes have failed.
     pub(crate) fn unanswered(&self) -> u32 {
-        self.own_instants.count_ones()
+        self.own_slots.count_ones()
     }
 
     /// Returns whether so many of this node's own probes have failed that chance hardly explains it.
@@ -186,23 +186,23 @@ impl ProbeSeries {
         self.unanswered() >= 3
     }
 
-    /// Returns whether this node's own probes have failed at as many instants as an accusation needs.
-    pub(crate) fn has_own_instants(&self) -> bool {
-        self.unanswered() >= MIN_INSTANTS
+    /// Returns whether this node's own probes have failed in as many time slots as an accusation needs.
+    pub(crate) fn has_enough_own_failures(&self) -> bool {
+        self.unanswered() >= MIN_SLOTS
     }
 
     pub(crate) fn has_failure_at(&self, sent: Instant) -> bool {
-        self.instants & instant_of(sent) != 0
+        self.slots & slot_of(sent) != 0
     }
 
     /// Returns whether to ask the member's successors now: the nodes that it calls even if it cannot be dialled. Most
     /// members have answered before then.
-    pub(crate) fn is_time_for_watchers(&self) -> bool {
+    pub(crate) fn is_time_to_ask_successors(&self) -> bool {
         (3..=6).contains(&self.batches)
     }
 }
 
 /// Returns the bit for the `BATCH`-long time slot of `sent`.
-fn instant_of(sent: Instant) -> u64 {
+fn slot_of(sent: Instant) -> u64 {
     1 << (sent.as_nanos() / u64::try_from(BATCH.as_nanos()).unwrap_or(1) % 64)
 }

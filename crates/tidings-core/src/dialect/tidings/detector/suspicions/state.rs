@@ -67,7 +67,7 @@ pub(super) enum Basis {
     FailedProbe,
     /// No probe could refute the accusation: `dial_allowed` excludes the member.
     CannotProbe,
-    /// This node has been unable to send a probe for 20 s.
+    /// No probe of this node's has had a result for `MAX_WAIT_MULTIPLIER` times `suspicion_time`.
     Deadline,
     /// This node is busy, the member is said to refuse connections or to be replaced, and another port has just refused
     /// this node. When many processes are killed, a busy node cannot afford to probe them all.

@@ -18,13 +18,13 @@ use super::state::{Input, Role, State, Suspicion};
 pub(super) enum Timer {
     Probe,
     Verify,
-    LastCall,
+    FinalCheck,
     Verdict,
     EarlyVerdict,
 }
 
 impl Timer {
-    const ALL: [Timer; 5] = [Timer::Probe, Timer::Verify, Timer::LastCall, Timer::Verdict, Timer::EarlyVerdict];
+    const ALL: [Timer; 5] = [Timer::Probe, Timer::Verify, Timer::FinalCheck, Timer::Verdict, Timer::EarlyVerdict];
 
     /// Returns whether a member in this state can have the timer.
     fn fits(self, state: Option<&State>) -> bool {
@@ -32,7 +32,7 @@ impl Timer {
         match self {
             Timer::Probe => matches!(state, Some(State::Probing(_))),
             Timer::Verify => suspicion.is_some_and(Suspicion::is_unverified),
-            Timer::LastCall => suspicion.is_some(),
+            Timer::FinalCheck => suspicion.is_some(),
             Timer::Verdict => matches!(state, Some(State::Suspect(_))),
             Timer::EarlyVerdict => suspicion.is_some_and(|suspicion| suspicion.role.is_some()),
         }

@@ -10,7 +10,7 @@ use crate::basics::time::{Instant, LastSeen};
 use crate::health::Policy;
 use crate::wire::tidings::NodeHash;
 
-use super::constants::{LAST_CALL_INTERVAL, MAX_LAST_CALL_SUSPECTS, REVIEW_INTERVAL};
+use super::constants::{FINAL_CHECK_INTERVAL, MAX_FINAL_CHECK_SUSPECTS, REVIEW_INTERVAL};
 use super::state::{Basis, Input, OwnProbe, Suspicion};
 use super::table::Timer;
 use super::{Member, Suspicions};
@@ -29,8 +29,8 @@ impl Suspicions {
         self.table.set(Timer::Verdict, member, due);
         // Plan to ask peers for a refutation just before the verdict. With many suspects, only a node that nobody dials
         // does so, because no news of a refutation would reach it.
-        if self.suspects_len() <= MAX_LAST_CALL_SUSPECTS || !is_called {
-            self.table.set(Timer::LastCall, member, due - LAST_CALL_INTERVAL * policy.planned_last_calls());
+        if self.suspects_len() <= MAX_FINAL_CHECK_SUSPECTS || !is_called {
+            self.table.set(Timer::FinalCheck, member, due - FINAL_CHECK_INTERVAL * policy.planned_final_checks());
         }
         due
     }
@@ -65,7 +65,7 @@ impl Suspicions {
 
         // If overload may explain the silence, the member has had more time for each of the two.
         let (mut queued, mut slow) = (Instant::ZERO, Instant::ZERO);
-        if let Some(since) = member.slow_since() {
+        if let Some(since) = member.silent_since_if_overloaded() {
             let settled_at = match suspicion.own_probe {
                 OwnProbe::Failed { at, was_withheld: false } => Some(earliest.max(at)),
                 _ => None,
@@ -107,7 +107,8 @@ impl Suspicions {
         } else if deadline <= policy.now {
             Some(Basis::Deadline)
         } else {
-            let is_likely_killed = member.slow_since().is_none() && policy.now < self.believes_refusals_until;
+            let is_likely_killed =
+                member.silent_since_if_overloaded().is_none() && policy.now < self.believes_refusals_until;
             (!policy.may_probe_freely() && is_likely_killed && withheld_since.is_none()).then_some(Basis::OtherRefusal)
         }
     }
@@ -130,12 +131,12 @@ impl Suspicions {
     /// Returns the next suspect that this node should ask its peers about, because its verdict is near and a refutation
     /// may not have arrived. `may_miss_news` says whether this node has a reason of its own to fear that.
     ///
-    /// Protocol: `last-call`.
-    pub(crate) fn pop_last_call(&mut self, policy: Policy<'_>, may_miss_news: impl Fn() -> bool) -> Option<NodeHash> {
-        while let Some((_, member)) = self.table.pop(Timer::LastCall, policy.now) {
-            if (may_miss_news() || policy.needs_last_call()) && !self.has_verdict(member) {
-                if policy.repeats_last_call(member) && self.suspects_len() <= MAX_LAST_CALL_SUSPECTS {
-                    self.table.set(Timer::LastCall, member, policy.now + LAST_CALL_INTERVAL);
+    /// Protocol: `final-check`.
+    pub(crate) fn pop_final_check(&mut self, policy: Policy<'_>, may_miss_news: impl Fn() -> bool) -> Option<NodeHash> {
+        while let Some((_, member)) = self.table.pop(Timer::FinalCheck, policy.now) {
+            if (may_miss_news() || policy.needs_final_check()) && !self.has_verdict(member) {
+                if policy.repeats_final_check(member) && self.suspects_len() <= MAX_FINAL_CHECK_SUSPECTS {
+                    self.table.set(Timer::FinalCheck, member, policy.now + FINAL_CHECK_INTERVAL);
                 }
                 return Some(member);
             }
@@ -157,7 +158,7 @@ impl Suspicions {
 impl Member<'_> {
     /// Returns the start of a suspect's silence, or `None` if overload does not explain it: the suspect's port refuses
     /// connections, or another run has taken its name elsewhere.
-    pub(super) fn slow_since(self) -> Option<LastSeen> {
+    pub(super) fn silent_since_if_overloaded(self) -> Option<LastSeen> {
         let has_replacement = self.peer.liveness_report().is_replaced() && self.peer.claimant().is_some();
         if has_replacement || self.is_said_to_refuse() {
             return None;

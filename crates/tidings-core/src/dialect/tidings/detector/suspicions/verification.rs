@@ -219,7 +219,7 @@ impl Suspicions {
 /// Returns until when to put off the probe of a suspect, if its answers are probably just late.
 fn deferred_until(policy: Policy<'_>, member: Member<'_>, suspicion: Suspicion) -> Option<Instant> {
     let OwnProbe::Pending { deadline, withheld_since: None } = suspicion.own_probe else { return None };
-    let (since, deferred) = member.slow_since().zip(policy.deferred_probe(member.hash))?;
+    let (since, deferred) = member.silent_since_if_overloaded().zip(policy.deferred_probe(member.hash))?;
 
     // New accusations shorten the silence, but must not put the probe off until its deadline.
     let due = since.plus(deferred.silence).instant().min(deadline - policy.config.detection.suspicion_time);

@@ -1,8 +1,9 @@
 //! Tracks the links that work in only one direction.
 //!
-//! A firewall may let a member dial out, but not be dialled. Such a member is *unreachable*: its missing answers prove
-//! nothing, but missing calls do. In each round, every node calls the next member in hash order that answers, so that
-//! member notices when the calls stop. The firewall may also be this node's, which can then dial no member.
+//! A firewall may let a member dial out, but not be dialled. Such a member is *unreachable*: that it does not answer
+//! proves nothing, but it is *overdue* if it stops calling. In each round, every node calls the next member in hash
+//! order that answers, so that member notices when the calls stop. The firewall may also be this node's, which can then
+//! dial no member.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -31,10 +32,10 @@ pub(crate) struct OneWay {
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Caller {
-    /// The number of regular exchanges that the member has not answered.
-    misses: u8,
-    first_miss: Instant,
-    /// The number of the member's calls since it was first tracked or last missed. The next fields hold the time of
+    /// The number of rounds' exchanges that the member has not answered.
+    failures: u8,
+    first_failure: Instant,
+    /// The number of the member's calls since it was first tracked or last overdue. The next fields hold the time of
     /// the last call, and the mean and deviation of the gaps.
     calls: u8,
     called_at: Instant,
@@ -44,16 +45,16 @@ struct Caller {
     deviation: Duration,
     /// Whether the member should call this node every round, whether or not it answers.
     is_expected: bool,
-    /// Whether the member is reachable again. Other nodes may not know that yet, and still rely on this node to miss
-    /// it.
+    /// Whether the member is reachable again. Other nodes may not know that yet, and still rely on this node to notice
+    /// its end.
     has_reopened: bool,
-    /// How often the member was missed but turned out to be alive, since it last called regularly.
+    /// How often the member was overdue but turned out to be alive, since it last called regularly.
     false_alarms: u32,
 }
 
 impl Caller {
     fn is_unreachable(&self) -> bool {
-        self.misses >= UNREACHABLE_AFTER
+        self.failures >= UNREACHABLE_AFTER
     }
 
     /// Records a call, and updates the mean and deviation of the gaps. `interval` is the length of a round.
@@ -85,7 +86,7 @@ impl Caller {
         self.calls >= MIN_REGULAR_CALLS && self.mean <= interval * 3 / 2
     }
 
-    /// Returns the silence after which the member is missed.
+    /// Returns the silence after which the member is overdue.
     ///
     /// Protocol: `irregular-caller`.
     fn max_silence(&self, interval: Duration) -> Duration {
@@ -106,7 +107,7 @@ impl OneWay {
     pub(crate) fn expect(&mut self, now: Instant, callers: &[NodeHash]) {
         self.callers.retain(|hash, caller| {
             caller.is_expected &= callers.contains(hash);
-            caller.is_expected || caller.misses > 0
+            caller.is_expected || caller.failures > 0
         });
         for hash in callers {
             let caller = self.callers.entry(*hash).or_default();
@@ -131,26 +132,26 @@ impl OneWay {
         self.unanswered_rounds = 0;
         let Some(caller) = self.callers.remove(&by) else { return };
         if caller.is_expected && (caller.is_unreachable() || caller.has_reopened) {
-            self.callers.insert(by, Caller { misses: 0, has_reopened: true, ..caller });
+            self.callers.insert(by, Caller { failures: 0, has_reopened: true, ..caller });
         }
     }
 
-    /// Records that a member has not answered a regular exchange. It counts as unreachable only if it was `seen` since
-    /// its first miss, or this node can dial nobody. Otherwise it may have ended, and must be probed.
-    pub(crate) fn missed(&mut self, now: Instant, hash: NodeHash, seen: LastSeen, interval: Duration) {
+    /// Records that a member has not answered a round's exchange. It counts as unreachable only if it was `seen` since
+    /// its first failure, or this node can dial nobody. Otherwise it may have ended, and must be probed.
+    pub(crate) fn unanswered(&mut self, now: Instant, hash: NodeHash, seen: LastSeen, interval: Duration) {
         let cannot_dial_out = self.cannot_dial_out(now, interval);
         let caller = self.callers.entry(hash).or_default();
-        if caller.misses == 0 {
-            caller.first_miss = now;
+        if caller.failures == 0 {
+            caller.first_failure = now;
         }
-        if caller.misses < UNREACHABLE_AFTER - 1 || seen > LastSeen::at(caller.first_miss) || cannot_dial_out {
-            caller.misses = caller.misses.saturating_add(1);
+        if caller.failures < UNREACHABLE_AFTER - 1 || seen > LastSeen::at(caller.first_failure) || cannot_dial_out {
+            caller.failures = caller.failures.saturating_add(1);
         }
     }
 
-    /// Marks a live member as unreachable. Returns how many regular exchanges it had left unanswered.
+    /// Marks a live member as unreachable. Returns how many rounds' exchanges it had left unanswered.
     pub(crate) fn mark_unreachable(&mut self, hash: NodeHash) -> u8 {
-        core::mem::replace(&mut self.callers.entry(hash).or_default().misses, UNREACHABLE_AFTER)
+        core::mem::replace(&mut self.callers.entry(hash).or_default().failures, UNREACHABLE_AFTER)
     }
 
     pub(crate) fn forget(&mut self, hash: NodeHash) {
@@ -162,9 +163,9 @@ impl OneWay {
         self.callers.is_empty()
     }
 
-    /// Returns whether a member has left several regular exchanges unanswered, whether or not it is alive.
-    pub(crate) fn keeps_missing(&self, hash: NodeHash) -> bool {
-        self.callers.get(&hash).is_some_and(|caller| caller.misses >= UNREACHABLE_AFTER - 1)
+    /// Returns whether a member has left several rounds' exchanges unanswered, whether or not it is alive.
+    pub(crate) fn keeps_failing(&self, hash: NodeHash) -> bool {
+        self.callers.get(&hash).is_some_and(|caller| caller.failures >= UNREACHABLE_AFTER - 1)
     }
 
     /// Returns whether a member is alive but unreachable from this node.
@@ -210,9 +211,9 @@ impl OneWay {
 
     /// Returns the callers that have been silent for longer than chance explains. If this node can dial no member, only
     /// regular callers count, because it does not know which members the others can dial.
-    pub(crate) fn missing(&self, now: Instant, interval: Duration) -> Vec<Missing> {
+    pub(crate) fn overdue(&self, now: Instant, interval: Duration) -> Vec<Overdue> {
         let cannot_dial_out = self.cannot_dial_out(now, interval);
-        let mut missing = Vec::new();
+        let mut overdue = Vec::new();
         for (hash, caller) in &self.callers {
             let is_regular = caller.is_regular(interval);
             if cannot_dial_out && !is_regular {
@@ -223,13 +224,13 @@ impl OneWay {
             let silence = now.saturating_duration_since(caller.called_at);
             if should_call && silence > max_silence {
                 let is_long = is_regular || silence > max_silence * 3 / 2;
-                missing.push(Missing { hash: *hash, called_at: caller.called_at, is_long });
+                overdue.push(Overdue { hash: *hash, called_at: caller.called_at, is_long });
             }
         }
-        missing
+        overdue
     }
 
-    /// Restarts the wait for a missing member that turned out to be alive and calling others.
+    /// Restarts the wait for an overdue member that turned out to be alive and calling others.
     pub(crate) fn restart_wait(&mut self, now: Instant, hash: NodeHash) {
         if let Some(caller) = self.callers.get_mut(&hash) {
             caller.calls = 0;
@@ -241,7 +242,7 @@ impl OneWay {
 
 /// A member that has stopped calling.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Missing {
+pub(crate) struct Overdue {
     pub(crate) hash: NodeHash,
     pub(crate) called_at: Instant,
     /// Whether the silence is so long that the member has probably ended. Until then, peers may know more.
@@ -256,14 +257,14 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
     const OTHER: NodeHash = NodeHash(7);
 
-    /// After how many seconds of silence a node is missed that has called at these.
+    /// After how many seconds of silence a node is overdue that has called at these.
     fn missed_after(links: &mut OneWay, calls: impl Iterator<Item = u64>) -> Option<u64> {
         let mut last = 0;
         for second in calls {
             links.called(secs(second), OTHER, SECOND);
             last = second;
         }
-        (1..60).find(|silence| !links.missing(secs(last + silence), SECOND).is_empty())
+        (1..60).find(|silence| !links.overdue(secs(last + silence), SECOND).is_empty())
     }
 
     #[test]
@@ -274,7 +275,7 @@ mod tests {
         (11..50).for_each(|second| links.called(secs(second), OTHER, SECOND));
 
         links.restart_wait(secs(60), OTHER);
-        assert_eq!([68, 69].map(|second| links.missing(secs(second), SECOND).len()), [0, 1]);
+        assert_eq!([68, 69].map(|second| links.overdue(secs(second), SECOND).len()), [0, 1]);
     }
 
     #[test]
@@ -284,13 +285,13 @@ mod tests {
         links.mark_unreachable(OTHER);
         assert_eq!(missed_after(&mut links, 101..=140), Some(4));
         links.restart_wait(secs(200), OTHER);
-        assert_eq!(links.missing(secs(300), SECOND), [], "it calls others");
+        assert_eq!(links.overdue(secs(300), SECOND), [], "it calls others");
         links.expect(secs(200), &[OTHER]);
-        assert_eq!((links.missing(secs(208), SECOND).len(), links.missing(secs(209), SECOND).len()), (0, 1));
-        let is_long = |second| links.missing(secs(second), SECOND).iter().any(|missing| missing.is_long);
+        assert_eq!((links.overdue(secs(208), SECOND).len(), links.overdue(secs(209), SECOND).len()), (0, 1));
+        let is_long = |second| links.overdue(secs(second), SECOND).iter().any(|missing| missing.is_long);
         assert_eq!((is_long(212), is_long(213)), (false, true));
         links.restart_wait(secs(213), OTHER);
-        assert_eq!((links.missing(secs(229), SECOND).len(), links.missing(secs(230), SECOND).len()), (0, 1));
+        assert_eq!((links.overdue(secs(229), SECOND).len(), links.overdue(secs(230), SECOND).len()), (0, 1));
         links.expect(secs(300), &[]);
         let irregular = (300..400).filter(|second| [0, 1, 5, 6].contains(&(second % 12)));
         assert_eq!(missed_after(&mut links, irregular), None, "it may call others most of the time");

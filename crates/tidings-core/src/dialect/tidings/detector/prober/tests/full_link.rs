@@ -39,7 +39,7 @@ fn congestion_that_begins_in_the_added_time_delays_no_verdict() {
 fn throttled_node_probes_a_single_member_while_most_exchanges_fail() {
     let probed = |failures, is_throttled| {
         let mut judge = Judge::among(6);
-        (0..failures).for_each(|_| judge.knowledge.health.note_round(false));
+        (0..failures).for_each(|_| judge.knowledge.health.note_round_exchange(false));
         if is_throttled {
             judge.knowledge.health.note_open_dials(at(10_000), false, true);
         }
@@ -57,7 +57,7 @@ fn heavy_loss_throttles_only_a_node_that_lacks_members() {
     let is_throttled = |listed, prepare: fn(&mut Judge)| {
         let mut judge = Judge::among(6);
         (judge.knowledge.rounds, judge.tidings.membership.cursor) = (10, None);
-        (0..10).for_each(|_| judge.knowledge.health.note_round(false));
+        (0..10).for_each(|_| judge.knowledge.health.note_round_exchange(false));
         prepare(&mut judge);
         judge.prober(10_000).hear_member_count(listed);
         assert!(!judge.policy(20_000).saves_bandwidth());

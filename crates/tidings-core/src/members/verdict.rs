@@ -45,7 +45,7 @@ impl Members {
                 silent_for,
                 detected_by: by.id.clone(),
                 strength,
-                grounds: grounds.unwrap_or(if is_own { Grounds::Silence } else { Grounds::Hearsay }),
+                grounds: grounds.unwrap_or(if is_own { Grounds::Silence } else { Grounds::SecondHand }),
                 port_refuses: by.port_refuses,
             };
             peer.conclude(env, id, Finding::Accused(evidence));

@@ -32,7 +32,7 @@ pub struct Evidence {
 pub(crate) enum Grounds {
     /// Another member's word, or unknown.
     #[default]
-    Hearsay,
+    SecondHand,
     /// This node has heard nothing of the member.
     Silence,
     /// So many probes have failed, sent by so many members.
@@ -55,7 +55,7 @@ impl Evidence {
     /// Creates the evidence found by `detected_by`.
     #[must_use]
     pub const fn new(silent_for: Duration, detected_by: NodeId, strength: Option<f64>) -> Evidence {
-        Evidence { silent_for, detected_by, strength, port_refuses: false, grounds: Grounds::Hearsay }
+        Evidence { silent_for, detected_by, strength, port_refuses: false, grounds: Grounds::SecondHand }
     }
 }
 
@@ -69,7 +69,7 @@ impl fmt::Display for Evidence {
             (Grounds::Probes { failed, members }, _) => write!(f, ", {failed} probes by {members} members failed"),
             (_, Some(strength)) => write!(f, ", evidence {strength:.1}"),
             (Grounds::Silence, None) => Ok(()),
-            (Grounds::Hearsay, None) => write!(f, ", heard from {}", self.detected_by.name()),
+            (Grounds::SecondHand, None) => write!(f, ", heard from {}", self.detected_by.name()),
         }?;
         f.write_str(if self.port_refuses { "; its port refuses connections" } else { "" })
     }

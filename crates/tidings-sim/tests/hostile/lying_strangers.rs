@@ -236,7 +236,7 @@ fn unmarked(name: &str, index: usize, holding: Holding) -> Stranger {
 }
 
 #[test]
-fn hearsay_cannot_mark_a_python_peer_as_tidings() {
+fn second_hand_report_cannot_mark_a_python_peer_as_tidings() {
     let mut world = cluster(1, 3, |_| ());
     set(&mut world, 0, "role", "owner");
     let python = world.add_stranger(unmarked("python", 800, Holding::Taken));

@@ -10,7 +10,7 @@ use tidings_sim::{Lie, World, address};
 const NODES: usize = 10;
 const STRANGER: usize = 900;
 
-/// Returns how often all nodes together have dialled addresses that are known only from hearsay.
+/// Returns how often all nodes together have dialled addresses that are known only second-hand.
 fn unproven_dials(world: &World) -> u64 {
     (0..NODES).filter_map(|index| world.node(index)).map(|node| node.stats().dials_unproven).sum()
 }

@@ -146,9 +146,9 @@ fn node_once_marked_as_tidings_stays_marked() {
 
 #[test]
 fn previously_responsive_member_is_dialled_before_being_declared_dead() {
-    let (mut world, known, hearsay) = (World::new(), id("a", 1), id("b", 1));
+    let (mut world, known, relayed) = (World::new(), id("a", 1), id("b", 1));
     for beat in 1..=20 {
-        world.second(&[(&hearsay, beat)]);
+        world.second(&[(&relayed, beat)]);
         world.hear_itself(&entry(&known, beat));
     }
     let mut asked = 0;

@@ -25,9 +25,9 @@ enum Which {
 /// A message from the last instant at which a run was alive: fresh while it runs, and late once it has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Message {
-    Hearsay,
+    SecondHand,
     /// A second-hand report whose age includes the allowance.
-    VagueHearsay,
+    VagueSecondHand,
     /// As many relayed heartbeats as make a run live, in aiocluster's dialect.
     Heartbeats,
     /// A peer's accusation in the tidings dialect, which names the run without a sign of life.
@@ -122,7 +122,7 @@ impl<'a> State<'a> {
         use Message::*;
         let is_probed = self.setting.dialect == Dialect::Tidings;
         let of_dialect = if is_probed { Accusation } else { Heartbeats };
-        let messages = [Hearsay, VagueHearsay, of_dialect, Call, CertifiedCall, Answer, SlowAnswer];
+        let messages = [SecondHand, VagueSecondHand, of_dialect, Call, CertifiedCall, Answer, SlowAnswer];
         let mut steps = vec![Step::Jump];
         if is_probed && self.current_run().is_some() {
             steps.extend([Step::Verdict, Step::Obituary]);
@@ -156,7 +156,7 @@ impl<'a> State<'a> {
             Step::Hear(which, Message::Heartbeats) => {
                 for _ in 0..3 {
                     self.now += STEP;
-                    self.hear(which, Message::Hearsay);
+                    self.hear(which, Message::SecondHand);
                 }
             }
             Step::Hear(which, message) => self.hear(which, message),
@@ -189,7 +189,7 @@ impl<'a> State<'a> {
             Process::Ended(at) => self.now.saturating_duration_since(at),
             _ => Duration::ZERO,
         };
-        let is_vague = matches!(message, Message::VagueHearsay | Message::SlowAnswer);
+        let is_vague = matches!(message, Message::VagueSecondHand | Message::SlowAnswer);
         let allowance = if is_vague { ALLOWANCE } else { Duration::ZERO };
         let is_probed = self.setting.dialect == Dialect::Tidings;
         let is_relayed = provenance == Provenance::Relay;

@@ -10,7 +10,7 @@ fn run_answering_at_same_address_replaces_the_current_run_immediately() {
         world.tell_state(&old, set("k", "old", 1));
         world.events();
         world.second(&[(&new, 1)]);
-        assert_eq!((world.liveness(&new), world.events()), (None, vec![]), "hearsay");
+        assert_eq!((world.liveness(&new), world.events()), (None, vec![]), "it is second-hand");
         world.hear_itself(&entry(&new, 2));
         assert_eq!(world.events(), ["a was restarted at a:7000"]);
         assert_eq!((world.liveness(&old), world.members.get(&new).unwrap().complete_version), (None, 0));

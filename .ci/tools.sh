@@ -21,6 +21,13 @@ need_network_tools() {
     fi
 }
 
+need_strace() {
+    if ! command -v strace >/dev/null; then
+        can_install || fail "this step needs strace; install that package"
+        install strace
+    fi
+}
+
 need_systemd_and_openssl() {
     if ! { command -v systemd-analyze && command -v openssl; } >/dev/null; then
         can_install || fail "the operations step needs systemd-analyze and openssl; install systemd and openssl"

@@ -44,6 +44,17 @@ step_kills() {
     run cargo test --locked "${workspace[@]}" --test program -- --ignored hundred_kills
 }
 
+# The agent's disk fails at each write and each flush in turn, is slow, and hangs.
+step_disk-faults() {
+    need_strace
+    run cargo test --locked "${workspace[@]}" --test program -- --test-threads 1 --ignored agent::disk::strace
+}
+
+# Hosts are moved, renamed, cloned, restored and given new keys at random, between two clusters.
+step_moves() {
+    run env MOVES_SEEDS=1..9 cargo test --locked "${workspace[@]}" --test program random_moves
+}
+
 # One host has thousands of services, a table of tombstones, a former key, or a huge settings file.
 step_one-host() {
     run cargo test --locked "${workspace[@]}" --test program -- --test-threads 1 --ignored agent::one_host

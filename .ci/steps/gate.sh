@@ -49,7 +49,7 @@ step_matrix() {
         # These assert "never" or "within", or flood an agent.
         run "${tests[@]}" --test busy --test mio -- --test-threads 1
         run "${tests[@]}" --test program -- --test-threads 1 --ignored --skip hundred_kills --skip agent::renewal \
-            --skip agent::one_host
+            --skip agent::one_host --skip agent::disk::strace
     )
 }
 

@@ -66,7 +66,7 @@ pub struct Builder<R> {
     options: Options,
     /// The entries that the shared map starts from. `None`: the node has no map.
     shared_map: Option<Vec<SharedEntry>>,
-    withhold_rule: Option<map::WithholdRule>,
+    resumption: Option<map::Resumption>,
     #[cfg(feature = "tls-no-provider")]
     tls: Option<crate::encryption::tls::Tls>,
     #[cfg(feature = "key")]
@@ -101,7 +101,7 @@ impl<R: Runtime> Builder<R> {
             changes: Vec::new(),
             options: Options::default(),
             shared_map: None,
-            withhold_rule: None,
+            resumption: None,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             #[cfg(feature = "key")]

@@ -15,16 +15,18 @@ pub use crate::runtime::blocking::pooled;
 
 // For tidings-http and the agent.
 pub use crate::builder::advertise::Advertise;
-pub use crate::builder::map::withhold_shared_map;
+pub use crate::builder::map::{Resumption, resume};
 pub use crate::builder::mistakes::{foreign_address, unfilled};
 pub use crate::builder::options::Options;
-pub use crate::builder::start::{check_addresses, check_quietly};
+pub use crate::builder::start::{Unstarted, check_addresses, check_quietly};
 pub use crate::cluster::internal::{
-    dismiss, may_have_outdated_key, notices, publish_agent_report, refuse_direct_messages, refused_names, tcp_failure,
+    dismiss, identity, may_have_outdated_key, notices, publish_agent_report, refuse_direct_messages, refused_names,
+    tcp_failure,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use crate::encryption::tls::pem::certificates_in;
 pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file};
+pub use crate::identity::Identity;
 pub use crate::map::{
     adopt_entries, has_refused_saved, is_map_held, oldest_deletion_age, release_map, restore_map, take_set_aside,
 };
@@ -32,6 +34,7 @@ pub use crate::node::congestion::LASTING_THROTTLE;
 pub use crate::node::refusals::RefusedName;
 pub use crate::notices::{Notice, Topic};
 pub use crate::remembered::give_up_local_members;
+pub use crate::remembered::origin::{Origin, Seeds, peek_remembered};
 pub use crate::shell::{command_line, shell_word};
 pub use crate::text::{QUOTES, holds_secret, is_blank, is_secret_path, plain, shown_path};
 

@@ -33,6 +33,7 @@ mod exchange;
 mod files;
 mod gossip;
 mod group;
+mod identity;
 #[doc(hidden)]
 pub mod internal;
 mod last_writes;

@@ -156,7 +156,7 @@ impl fmt::Debug for SharedMap {
 }
 
 /// Merges saved entries after the start, for an agent whose disk could not be read then. Skips invalid ones.
-/// `may_be_foreign` withholds them as `withhold_shared_map` does.
+/// `may_be_foreign` withholds them as `Resumption::is_withheld` does.
 pub fn restore_map(map: &SharedMap, saved: &[SharedEntry], may_be_foreign: bool) {
     let mut state = map.participation.lock();
     participation::restore(&mut state.map, saved, may_be_foreign);

@@ -2,7 +2,7 @@
 
 mod file;
 mod hosts;
-mod origin;
+pub(crate) mod origin;
 
 use std::collections::BTreeSet;
 use std::hash::RandomState;
@@ -172,11 +172,16 @@ pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, groups: Arc<Groups
 }
 
 impl Remembered {
-    /// `seed_port` is the port of the seeds that name none.
-    pub(crate) fn new<R: Runtime>(stored: StoredMembers, node: &Node, seed_port: Option<u16>) -> Remembered {
-        let start = Origin::of(node);
+    /// `seed_port` is the port of the seeds that name none. The agent has `judged` the seeds itself.
+    pub(crate) fn new<R: Runtime>(
+        stored: StoredMembers,
+        node: &Node,
+        seed_port: Option<u16>,
+        judged: Option<Seeds>,
+    ) -> Remembered {
+        let start = Origin::new(node.id().gossip_advertise_addr(), node.seeds());
         let compare = |origin: &Origin| origin.compare(&start, &stored.addresses, seed_port);
-        let seeds = stored.origin.as_ref().map_or(Seeds::Familiar, compare);
+        let seeds = judged.or_else(|| stored.origin.as_ref().map(compare)).unwrap_or(Seeds::Familiar);
         let mut remembered = Remembered {
             stored,
             start,
@@ -216,7 +221,7 @@ impl Remembered {
     }
 
     /// Returns whether the seeds suggest that the node is no longer in the cluster of its last run.
-    pub(crate) fn has_new_seeds(&self) -> bool {
+    fn has_new_seeds(&self) -> bool {
         self.seeds != Seeds::Familiar
     }
 

@@ -21,7 +21,6 @@ mod resolver;
 pub(crate) mod server;
 mod service;
 mod services_file;
-mod shared_keys;
 mod slow_links;
 mod start;
 mod tokens;
@@ -50,9 +49,7 @@ use self::reconfigure::{Configuration, Reconfigurer};
 use self::resolver::Resolver;
 use self::server::{Port, Server};
 use self::services_file::ServicesFile;
-use self::shared_keys::SharedKeys;
 use self::tokens::Tokens;
-use self::writer::Writer;
 use crate::generated_token::{self, Generated};
 use crate::logfmt::Line;
 use crate::stop::Stop;
@@ -122,14 +119,14 @@ async fn run_node(
         results = monitor.first_results() => results,
         () = stop.asked() => return Ok(ExitCode::SUCCESS),
     };
-    let (cluster, registrations) = start::start(&loaded, data_dir.as_ref(), check_results).await?;
+    let writer = Arc::new(start::start(&loaded, data_dir, check_results).await?);
+    let (cluster, registrations) = (writer.publisher.cluster.clone(), Arc::clone(&writer.publisher.registrations));
     monitor.attach(&cluster, &registrations);
 
-    let shared_keys = SharedKeys::new(&cluster, data_dir.as_ref());
-    let has_new_seeds = data_dir.as_ref().is_some_and(data_dir::DataDir::has_new_seeds);
-    let history_file = data_dir.as_ref().map(|data_dir| data_dir.history_file(settings));
-    let services_path = data_dir.as_ref().map(data_dir::DataDir::services_file).filter(|_| settings.remembers_services);
-    let writer = Writer::new(cluster.clone(), Arc::clone(&registrations), settings, data_dir);
+    let data_dir = writer.data_dir.clone();
+    let history_file = data_dir.as_ref().map(|data_dir| data_dir.history_file());
+    let services_file =
+        data_dir.as_ref().map(|data_dir| data_dir.services_file()).filter(|_| settings.remembers_services);
     let failures = Arc::<reload::ReloadFailures>::default();
     let reconfigurer = Arc::new(Reconfigurer {
         configuration: Arc::new(Mutex::new(configuration)),
@@ -143,7 +140,7 @@ async fn run_node(
         thread: reload::ReloadThread::default(),
     });
     let leave = Arc::new(Notify::new());
-    let api = api(&cluster, settings, &shared_keys, Arc::clone(&reconfigurer), dns.clone(), Arc::clone(&leave));
+    let api = api(&cluster, settings, Arc::clone(&reconfigurer), dns.clone(), Arc::clone(&leave));
     let (restored_history, stored_history) = oneshot::channel();
     let descriptors = Arc::<open_files::Descriptors>::default();
     let api = api.diagnostics(descriptors.clone()).stored_history(stored_history).build();
@@ -156,11 +153,14 @@ async fn run_node(
         Some((file, history)) => _ = beside.spawn(file.keep_stored(history, restored_history)),
         None => drop(restored_history),
     }
-    let services_file = services_path.zip(catalogue_of(&api));
-    let services_file = services_file.map(|(path, catalogue)| ServicesFile::new(path, settings, &cluster, catalogue));
-    if let Some(file) = services_file.clone() {
-        beside.spawn(file.restore(has_new_seeds).await);
-    }
+    let services_file = match services_file.zip(catalogue_of(&api)) {
+        Some(((path, applies), catalogue)) => {
+            let file = ServicesFile::new(path, settings, catalogue);
+            beside.spawn(Arc::clone(&file).restore(applies).await);
+            Some(file)
+        }
+        None => None,
+    };
     let http = port.map(|port| Server::start(port, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
@@ -170,17 +170,18 @@ async fn run_node(
     beside.spawn(report::publish(cluster.clone(), vec![writer.clone(), failures, descriptors]));
     beside.spawn(outages::log(api.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
-    beside.spawn(Arc::clone(&writer).keep_stored());
     beside.spawn(Arc::clone(&writer).keep_expiring_drains());
     if let Some((dns, catalogue)) = dns.clone().zip(catalogue_of(&api)) {
         beside.spawn(dns.serve(catalogue));
     }
-    beside.spawn(shared_keys.clone().keep_stored());
     beside.spawn(hangup.reload(reconfigurer));
     if let Some(warning) = open_to_all(&cluster) {
         warn!("{}; {}", warning.text, warning.advice);
     }
-    writer.settle().await;
+    if let Some(data_dir) = &data_dir {
+        beside.spawn(Arc::clone(data_dir).keep_stored());
+        data_dir.settle().await;
+    }
     announce(&cluster, http.as_ref().map(|http| http.address), dns.map(|dns| dns.address()));
     service::ready();
 
@@ -207,7 +208,7 @@ async fn run_node(
             file.flush(history).await;
         }
     };
-    let flush = async { tokio::join!(writer.flush(), shared_keys.flush(), flush_services, flush_history) };
+    let flush = async { tokio::join!(writer.flush(), flush_services, flush_history) };
     let all_know = tokio::select! {
         (report, ..) = async { tokio::join!(cluster.leave(), flush) } => {
             if report.timed_out {
@@ -224,6 +225,11 @@ async fn run_node(
         http.stop().await;
     }
     beside.shutdown().await;
+    if let Some(data_dir) = data_dir
+        && !data_dir.store_unread(&api).await
+    {
+        return Ok(ExitCode::FAILURE);
+    }
     Ok(if all_know { ExitCode::SUCCESS } else { ExitCode::from(NO_GOODBYE) })
 }
 
@@ -296,12 +302,11 @@ fn guard_port(listener: TcpListener, settings: &Settings, tokens: &mut Tokens) -
 fn api(
     cluster: &Cluster,
     settings: &Settings,
-    shared_keys: &SharedKeys,
     reconfigurer: Arc<Reconfigurer>,
     dns: Option<Arc<Dns>>,
     leave: Arc<Notify>,
 ) -> ApiBuilder {
-    let tokens = reconfigurer.tokens.clone();
+    let (tokens, data_dir) = (reconfigurer.tokens.clone(), reconfigurer.writer.data_dir.clone());
     let mut builder = Api::builder(cluster)
         .writable()
         .receive_messages()
@@ -318,7 +323,12 @@ fn api(
     if let Some(dns) = dns {
         builder = builder.diagnostics(dns);
     }
-    let builder = shared_keys.serve(builder);
+    if let Ok(map) = cluster.shared_map() {
+        builder = builder.shared_map(map);
+    }
+    if let Some(data_dir) = data_dir {
+        builder = data_dir.serve(builder);
+    }
     match tokens {
         Some(tokens) => builder.token_source(tokens),
         None => builder.allow_anonymous().loopback_only(),

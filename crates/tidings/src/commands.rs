@@ -17,6 +17,7 @@ mod members;
 mod messages;
 mod output;
 mod owners;
+mod recover;
 mod reload;
 mod runner;
 mod services;
@@ -82,6 +83,7 @@ async fn carry_out(command: AgentCommand) -> Result<ExitCode, CommandError> {
         AgentCommand::Join { address, api } => join::join(&address, &api).await,
         AgentCommand::Forget { node, everywhere, api } => members::forget(&node, everywhere, &api).await,
         AgentCommand::Reload { settings, force, api } => reload::reload(settings, force, &api).await,
+        AgentCommand::Recover(args) => recover::recover(args).await,
         AgentCommand::Ui(api) => ui::ui(&api).await,
         AgentCommand::Leave(api) => order(&api, "/v1/leave", "the agent is leaving the cluster and will stop").await,
     };

@@ -8,7 +8,7 @@ use crate::commands::wrapped;
 
 /// The headings and their commands, in the order of the help.
 const GROUPS: [(&str, &[&str]); 5] = [
-    ("Agent commands", &["agent", "ui", "join", "reload", "leave"]),
+    ("Agent commands", &["agent", "ui", "join", "reload", "recover", "leave"]),
     (
         "Cluster commands",
         &[

@@ -17,6 +17,7 @@ use crate::error::advertise::{AdvertiseError, OTHER_FORMS};
 use crate::error::start::StartError;
 use crate::runtime::Runtime;
 
+pub(crate) use follow::Follower;
 pub(crate) use host_name::{look_up, mistaken_keyword};
 
 /// The parsed argument of [`Builder::advertise`](crate::Builder::advertise).

@@ -8,12 +8,19 @@ use tidings_core::{MapParticipant, Node, SharedEntry};
 use super::Builder;
 use crate::error::start::StartError;
 use crate::map::participation::{Participation, restore};
+use crate::remembered::origin::Seeds;
 use crate::runtime::Runtime;
 
-/// See [`withhold_shared_map`].
-pub(super) struct WithholdRule {
-    may_be_foreign: Box<dyn FnOnce(bool) -> bool + Send + Sync>,
-    is_lost: bool,
+/// What the agent has concluded about its stored members and shared entries.
+#[derive(Clone, Copy, Debug)]
+pub struct Resumption {
+    /// How the seeds relate to the remembered members.
+    pub seeds: Seeds,
+    /// The saved entries may be another cluster's. They are merged only when the map opens, and only if it is empty or
+    /// has one of them.
+    pub is_withheld: bool,
+    /// Stored entries are missing. The map stays closed until a peer supplies some, or the agent calls `release_map`.
+    pub is_held: bool,
 }
 
 impl<R: Runtime> Builder<R> {
@@ -38,16 +45,12 @@ impl<R: Runtime> Builder<R> {
     }
 
     /// Creates the map's state, if the node has a map.
-    pub(super) fn participation(&mut self, node: &Node, has_new_seeds: bool) -> Option<Arc<Participation>> {
-        let rule = self.withhold_rule.take();
-        let (is_stored, is_lost) = (rule.is_some(), rule.as_ref().is_some_and(|rule| rule.is_lost));
-        let may_be_foreign = rule.is_some_and(|rule| (rule.may_be_foreign)(has_new_seeds));
+    pub(super) fn participation(&self, node: &Node) -> Option<Arc<Participation>> {
         let saved = self.shared_map.as_ref()?;
-
         let mut map = MapParticipant::new(node);
-        restore(&mut map, saved, may_be_foreign);
-        map.replica.set_held(is_lost);
-        Some(Arc::new(Participation::new(map, R::wall_clock, is_stored)))
+        restore(&mut map, saved, self.resumption.is_some_and(|it| it.is_withheld));
+        map.replica.set_held(self.resumption.is_some_and(|it| it.is_held));
+        Some(Arc::new(Participation::new(map, R::wall_clock, self.resumption.is_some())))
     }
 }
 
@@ -72,16 +75,8 @@ pub(super) fn check(node: &Node, saved: &[SharedEntry]) -> Result<(), StartError
     })
 }
 
-/// Lets the agent decide whether the saved entries may be another cluster's. They are then merged only when the map
-/// opens, and only if it is empty or has one of them.
-///
-/// `rule` is told whether all seeds are new to the remembered members, before the node overwrites those. With
-/// `is_lost`, the map stays closed until a peer supplies entries, or the agent calls `release_map`.
-pub fn withhold_shared_map<R>(
-    mut builder: Builder<R>,
-    rule: impl FnOnce(bool) -> bool + Send + Sync + 'static,
-    is_lost: bool,
-) -> Builder<R> {
-    builder.withhold_rule = Some(WithholdRule { may_be_foreign: Box::new(rule), is_lost });
+/// Makes the node follow the agent's conclusions.
+pub fn resume<R>(mut builder: Builder<R>, resumption: Resumption) -> Builder<R> {
+    builder.resumption = Some(resumption);
     builder
 }

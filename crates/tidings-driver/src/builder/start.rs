@@ -13,7 +13,7 @@ use tidings_core::internal::{Carriers, shared_map};
 use tidings_core::{Address, Config, Lifetime, Node, NodeId, SetError};
 use tracing::{Instrument, warn};
 
-use super::advertise::{self, Advertise, loopback};
+use super::advertise::{self, Advertise, Follower, loopback};
 use super::plaintext::Confinement;
 use super::{Builder, mistakes};
 use crate::cluster::Cluster;
@@ -25,6 +25,7 @@ use crate::error::start::StartError;
 use crate::gossip::udp_port::take_udp_port;
 use crate::gossip::{accept, run};
 use crate::group::task::{Groups, refresh_groups};
+use crate::identity::Identity;
 use crate::last_writes::hand_over;
 use crate::map::{self, SharedMap};
 use crate::names::Names;
@@ -50,6 +51,46 @@ struct Prepared {
     confinement: Confinement,
 }
 
+/// A node that has its sockets, its address and its credentials, and has not spoken yet.
+pub struct Unstarted<R> {
+    builder: Builder<R>,
+    listen: Address,
+    advertise: Option<Advertise>,
+    advertised: Address,
+    follower: Option<Follower>,
+    unheard: Option<String>,
+    config: Config,
+    protection: Protection,
+    bound: Bound,
+}
+
+impl<R: Runtime> Unstarted<R> {
+    /// Does the first half of [`Builder::start`], so that the agent can tell which stored state is this node's.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of `start`.
+    pub fn bind(builder: Builder<R>) -> Boxed<Result<Unstarted<R>, StartError>> {
+        Box::pin(builder.bind_sockets())
+    }
+
+    /// Returns the signs of the node's host and cluster.
+    #[must_use]
+    pub fn identity(&self) -> Identity {
+        Identity::new(&self.advertised, &self.config.seeds, seed_port(&self.listen), &self.protection)
+    }
+
+    /// Does the second half, after `restore` has given the builder key-values, shared entries and members.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of `start`.
+    pub fn start(mut self, restore: impl FnOnce(Builder<R>) -> Builder<R>) -> Boxed<Result<Cluster<R>, StartError>> {
+        self.builder = restore(self.builder);
+        Box::pin(Builder::spawn(self))
+    }
+}
+
 impl Prepared {
     /// Checks that the node's own host names are within its reach.
     async fn check_names<R: Runtime>(&self) -> Result<(), StartError> {
@@ -71,16 +112,17 @@ impl<R: Runtime> Builder<R> {
 
         // Port 0 is only replaced by binding a socket, so validate with a placeholder.
         let advertised = advertised_address(config.node_id.gossip_advertise_addr(), listen.port().max(1))?;
-        self.node(advertised, config, tls, false, Clock::start(R::now, R::suspended)).map(|_| warnings)
+        let protection = self.protection(tls, &config)?;
+        self.node(advertised, config, &protection, false, Clock::start(R::now, R::suspended)).map(|_| warnings)
     }
 
     /// Implements [`Builder::start`]. The future is boxed, because the compiler would copy its code into each codegen
     /// unit that polls it.
     pub(super) fn launch(self) -> Boxed<Result<Cluster<R>, StartError>> {
-        Box::pin(self.bind_and_spawn())
+        Box::pin(async { Builder::spawn(self.bind_sockets().await?).await })
     }
 
-    async fn bind_and_spawn(mut self) -> Result<Cluster<R>, StartError> {
+    async fn bind_sockets(mut self) -> Result<Unstarted<R>, StartError> {
         let prepared = self.prepare()?;
         R::available().map_err(StartError::Runtime)?;
         prepared.check_names::<R>().await?;
@@ -89,8 +131,8 @@ impl<R: Runtime> Builder<R> {
 
         let transport =
             if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.options.transport };
-        let Bound { listener, local_addr, datagrams, is_udp_taken } =
-            Bound::new::<R>(&self.network, &listen, transport).await?;
+        let bound = Bound::new::<R>(&self.network, &listen, transport).await?;
+        let local_addr = bound.local_addr;
         let (advertised, follower) = match &advertise {
             Some(advertise) => {
                 let chosen = advertise.choose::<R>(local_addr, self.network.host_ip(), &config.seeds).await;
@@ -104,34 +146,52 @@ impl<R: Runtime> Builder<R> {
         confinement.check("advertise", &advertised)?;
         let unheard = loopback::unheard(&advertised, local_addr, confinement.reach);
 
-        let stored = match self.remembered.take() {
+        let protection = self.protection(tls, &config)?;
+        Ok(Unstarted { builder: self, listen, advertise, advertised, follower, unheard, config, protection, bound })
+    }
+
+    async fn spawn(unstarted: Unstarted<R>) -> Result<Cluster<R>, StartError> {
+        let Unstarted { mut builder, listen, advertise, advertised, follower, unheard, config, protection, bound } =
+            unstarted;
+        let Bound { listener, local_addr, datagrams, is_udp_taken } = bound;
+        let stored = match builder.remembered.take() {
             Some(path) => Some(StoredMembers::read::<R>(path).await),
             None => None,
         };
 
         let clock = Clock::start(R::now, R::suspended);
-        let (node, protection, seed) = self.node(advertised, config, tls, datagrams.is_some(), clock)?;
-        let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node, seed_port(&listen)));
-        let participation = self.participation(&node, remembered.as_ref().is_some_and(Remembered::has_new_seeds));
+        let (node, seed) = builder.node(advertised, config, &protection, datagrams.is_some(), clock)?;
+        let judged = builder.resumption.map(|resumption| resumption.seeds);
+        let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node, seed_port(&listen), judged));
+        let participation = builder.participation(&node);
 
         let mut node = recording::machine(node);
         let max_datagram_bytes =
-            protection.datagram_overhead().map(|overhead| self.options.max_datagram_bytes - overhead);
-        let record = self.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
+            protection.datagram_overhead().map(|overhead| builder.options.max_datagram_bytes - overhead);
+        let record = builder.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
 
         let own = own_addresses(local_addr, node.id().gossip_advertise_addr());
         let settings = SharedSettings {
             local_addr,
-            source: if self.options.dials_from_listen { Source::listening_at(local_addr) } else { Source::default() },
-            network: self.network,
+            source: if builder.options.dials_from_listen {
+                Source::listening_at(local_addr)
+            } else {
+                Source::default()
+            },
+            network: builder.network,
             seed_port: seed_port(&listen),
             timer: Box::new(R::timer()),
             report_panic: R::report_panic,
-            names: Names::new(clock, self.options.resolve_interval, own, u16::from_le_bytes([seed[0], seed[1]]).into())
-                .restricted_by(node.config().clone()),
-            timeouts: Timeouts { leave: self.options.leave_timeout, shutdown: self.options.shutdown_timeout },
+            names: Names::new(
+                clock,
+                builder.options.resolve_interval,
+                own,
+                u16::from_le_bytes([seed[0], seed[1]]).into(),
+            )
+            .restricted_by(node.config().clone()),
+            timeouts: Timeouts { leave: builder.options.leave_timeout, shutdown: builder.options.shutdown_timeout },
             protection,
-            event_buffer: self.options.event_buffer,
+            event_buffer: builder.options.event_buffer,
             remembered: remembered.as_ref().map_or(0, Remembered::expected),
             map_wake: participation.as_ref().map(|participation| Arc::clone(&participation.wake)),
             recording: record.as_ref().map(RecordFile::recording),
@@ -149,13 +209,13 @@ impl<R: Runtime> Builder<R> {
         let last_writes = move |deadline| async move { hand_over::<R>(&writer, written_map.as_ref(), deadline).await };
         let run = run::<R, _>(Arc::clone(&shared), Arc::clone(&port), last_writes, upkeep);
         let cluster = Cluster::new(Arc::clone(&shared), Arc::clone(&port), Arc::clone(&groups), map);
-        self.weak_handle.attach(&cluster);
+        builder.weak_handle.attach(&cluster);
 
         if let Some(record) = record {
             record.write_in_background::<R>(&shared)?;
         }
-        if !self.hooks.is_empty() {
-            let hooks = self.hooks.subscribe(&shared);
+        if !builder.hooks.is_empty() {
+            let hooks = builder.hooks.subscribe(&shared);
             R::spawn_blocking(awaited_at_shutdown(&shared, hooks)).map_err(StartError::Hooks)?;
         }
         shared.expect_members(remembered.as_ref().is_some_and(Remembered::has_members));
@@ -272,20 +332,9 @@ impl<R: Runtime> Builder<R> {
         Ok(config)
     }
 
-    /// Creates the core's node with its initial key-values. Returns it with its connection protection and its random
-    /// seed.
-    fn node(
-        &mut self,
-        advertised: Address,
-        mut config: Config,
-        tls: Option<Endpoint>,
-        has_datagrams: bool,
-        clock: Clock,
-    ) -> Result<(Node, Protection, [u8; 32]), StartError> {
-        let id = &config.node_id;
-        config.node_id =
-            NodeId::with_tls_name(id.name(), id.generation_id(), advertised, id.tls_name().map(String::from));
-
+    /// Loads the encryption keys, and chooses how connections are protected.
+    #[cfg_attr(not(feature = "key"), expect(unused_variables))]
+    fn protection(&mut self, tls: Option<Endpoint>, config: &Config) -> Result<Protection, StartError> {
         #[cfg(feature = "key")]
         let keys = match self.keys.take() {
             Some(_) if tls.is_some() => return Err(crate::error::key::KeyError::Tls.into()),
@@ -299,12 +348,26 @@ impl<R: Runtime> Builder<R> {
         };
         #[cfg(not(feature = "key"))]
         let keys: Option<Keyring> = None;
-        let protection = match (tls, keys) {
+        Ok(match (tls, keys) {
             (Some(tls), _) => Protection::Tls(Box::new(tls)),
             (None, keys) if self.network.has_certificates() => Protection::Network(keys),
             (None, Some(keys)) => Protection::Key(keys),
             (None, None) => Protection::None,
-        };
+        })
+    }
+
+    /// Creates the core's node with its initial key-values. Returns it with its random seed.
+    fn node(
+        &mut self,
+        advertised: Address,
+        mut config: Config,
+        protection: &Protection,
+        has_datagrams: bool,
+        clock: Clock,
+    ) -> Result<(Node, [u8; 32]), StartError> {
+        let id = &config.node_id;
+        config.node_id =
+            NodeId::with_tls_name(id.name(), id.generation_id(), advertised, id.tls_name().map(String::from));
 
         let seed = R::random_seed().map_err(StartError::Random)?;
         let overhead = protection.datagram_overhead().filter(|_| has_datagrams);
@@ -325,7 +388,7 @@ impl<R: Runtime> Builder<R> {
                 return Err(StartError::KeyValue { key, source });
             }
         }
-        Ok((node, protection, seed))
+        Ok((node, seed))
     }
 }
 

@@ -10,6 +10,7 @@ use super::WriteError;
 use crate::cluster::Cluster;
 use crate::group::Group;
 use crate::group::selector::Selector;
+use crate::identity::Identity;
 use crate::node::refusals::RefusedName;
 use crate::notices::Notice;
 
@@ -17,6 +18,14 @@ use crate::notices::Notice;
 #[must_use]
 pub fn notices<R>(cluster: &Cluster<R>) -> Vec<Notice> {
     cluster.shared().notices.all()
+}
+
+/// The node's present address, seeds and credentials.
+#[must_use]
+pub fn identity<R>(cluster: &Cluster<R>) -> Identity {
+    let shared = cluster.shared();
+    let (own, seeds) = shared.read(|node, _| (node.id().gossip_advertise_addr().clone(), node.seeds().to_vec()));
+    Identity::new(&own, &seeds, shared.seed_port, &shared.protection)
 }
 
 /// The names under which nodes are being refused, because another certificate used them first.

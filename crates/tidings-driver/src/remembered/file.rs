@@ -40,7 +40,7 @@ fn set_aside(path: &Path, what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{what}; {kept}"))
 }
 
-fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
+pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(format!("the file has more than {MAX_FILE_BYTES} bytes"));
     }

@@ -5,10 +5,10 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use tidings_core::{Address, Node};
+use tidings_core::Address;
 
 use super::file;
-use crate::files::replace_file;
+use crate::files::{read_bytes, replace_file};
 
 const EXTENSION: &str = "seeds";
 const FIRST_LINE: &str = "tidings seeds 1";
@@ -17,17 +17,18 @@ const LATER: &str = "later";
 
 /// The run of the node that wrote a members file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Origin {
+pub struct Origin {
     /// The seeds that it started with, except its own address, and later ones that answered.
-    pub(super) seeds: Vec<String>,
+    pub seeds: Vec<String>,
     /// It started without seeds, not even itself.
-    pub(super) began_seedless: bool,
-    pub(super) has_left: bool,
+    pub began_seedless: bool,
+    /// It ended with a goodbye.
+    pub has_left: bool,
 }
 
 /// How the seeds of a start relate to those of the run that wrote the file.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Seeds {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Seeds {
     /// They lead to the same cluster, as far as anybody can tell.
     Familiar,
     /// None of them was a seed or a member before, so they may be another cluster's.
@@ -37,16 +38,16 @@ pub(super) enum Seeds {
 }
 
 impl Origin {
-    /// Describes the run of `node`, which has just started.
-    pub(super) fn of(node: &Node) -> Origin {
-        let own = node.id().gossip_advertise_addr();
-        let seeds = node.seeds().iter().filter(|it| *it != own).map(Address::to_string).collect();
-        Origin { seeds, began_seedless: node.seeds().is_empty(), has_left: false }
+    /// Describes a run that starts at the address `own`.
+    pub(crate) fn new(own: &Address, seeds: &[Address]) -> Origin {
+        let others = seeds.iter().filter(|it| *it != own).map(Address::to_string).collect();
+        Origin { seeds: others, began_seedless: seeds.is_empty(), has_left: false }
     }
 
     /// Judges the seeds of the `next` run. `members` are this run's. A seed that names no port has `default_port`, so it
     /// changes with the node's own port, and only its host counts.
-    pub(super) fn compare(&self, next: &Origin, members: &[Address], default_port: Option<u16>) -> Seeds {
+    #[must_use]
+    pub fn compare(&self, next: &Origin, members: &[Address], default_port: Option<u16>) -> Seeds {
         let known = Vec::from_iter(self.seeds.iter().cloned().chain(members.iter().map(Address::to_string)));
         let is_known = |seed: &String| match default_port.and_then(|port| seed.strip_suffix(&format!(":{port}"))) {
             Some(host) => known.iter().any(|it| it.rsplit_once(':').is_some_and(|(known, _)| known == host)),
@@ -84,4 +85,11 @@ impl Origin {
         let state = if self.has_left { "left" } else { "member" };
         replace_file(&members.with_added_extension(EXTENSION), format!("{FIRST_LINE}\n{seeds}{state}\n"))
     }
+}
+
+/// Returns the addresses in the file `members`, and their origin. Leaves out what is damaged, and changes no file.
+#[must_use]
+pub fn peek_remembered(members: &Path) -> (Vec<Address>, Option<Origin>) {
+    let addresses = read_bytes(members).ok().and_then(|bytes| file::parse(&bytes).ok());
+    (addresses.unwrap_or_default(), Origin::read(members))
 }

@@ -20,10 +20,11 @@ use super::groups::GroupCache;
 use super::inbox::Inbox;
 use super::large::LargeAnswers;
 use super::problem::Problem;
+use super::recovery::Recovery;
 use super::runtime::NodeRuntime;
 use super::shared_store::SharedStore;
 use super::views::Views;
-use super::writer::SharedWriter;
+use super::writer::KeyWriter;
 use crate::Metrics;
 
 /// The application's callback for `POST /v1/leave`.
@@ -66,7 +67,8 @@ pub(crate) struct Inner {
     pub(super) registrations: Option<Arc<Registrations>>,
     /// The program's registry, once this API has written to it. It ends the leases, so it must outlast the program's offers.
     pub(super) offers: OnceLock<Arc<Publisher>>,
-    pub(super) writer: Option<SharedWriter>,
+    pub(super) writer: Option<Arc<dyn KeyWriter>>,
+    pub(super) recovery: Option<Arc<dyn Recovery>>,
     pub(super) shared_map: Option<SharedMap>,
     pub(super) shared_store: Option<Arc<dyn SharedStore>>,
     pub(super) access: Access,

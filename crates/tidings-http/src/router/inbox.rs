@@ -29,6 +29,17 @@ pub(crate) struct Inbox {
     task: AbortHandle,
 }
 
+/// A direct message that no listener has read.
+#[derive(Debug)]
+pub struct UnreadMessage {
+    /// The sender's name.
+    pub from: String,
+    /// The body.
+    pub body: Bytes,
+    /// When it arrived, in Unix milliseconds.
+    pub at_ms: u64,
+}
+
 struct Log {
     /// The first part of each id. It tells this process's messages from those of an earlier one.
     run: String,
@@ -40,16 +51,28 @@ struct Log {
 }
 
 impl Inbox {
-    /// Spawns the task that takes the node's messages.
-    pub(crate) fn start(cluster: &AnyCluster) -> Inbox {
+    /// Spawns the task that takes the node's messages. They follow the `unread` ones of an earlier run.
+    pub(crate) fn start(cluster: &AnyCluster, unread: Vec<UnreadMessage>) -> Inbox {
         let run = cluster.run().to_string();
         let log = Arc::new(Log { run, ring: Mutex::default(), news: watch::Sender::new(()), room: Notify::new() });
+        for UnreadMessage { from, body, at_ms } in unread {
+            log.lock().push(Entry { from, body, at_ms, kind: Kind::Direct { is_read: false } });
+        }
         let task = tokio::spawn(receive(cluster.clone(), Arc::clone(&log))).abort_handle();
         Inbox { log, task }
     }
 
     pub(super) fn push(&self, from: &str, body: &[u8], kind: Kind) {
         self.log.push(from, Bytes::copy_from_slice(body), kind);
+    }
+
+    /// Takes the unread direct messages, oldest first. If the node has stopped, they include the last that it has confirmed.
+    pub(super) async fn take_unread(&self, cluster: &AnyCluster) -> Vec<UnreadMessage> {
+        if !cluster.is_running() {
+            let _ = self.log.news.subscribe().wait_for(|()| self.log.lock().has_ended).await;
+        }
+        let unread = self.log.lock().take_unread();
+        unread.map(|Entry { from, body, at_ms, .. }| UnreadMessage { from, body, at_ms }).collect()
     }
 
     pub(super) fn has_query_listeners(&self) -> bool {

@@ -25,17 +25,18 @@ use super::api::{ClusterApi, Inner, OnLeave, OnReload};
 use super::diagnostics::Diagnostics;
 use super::events::EventLog;
 use super::groups::GroupCache;
-use super::inbox::Inbox;
+use super::inbox::{Inbox, UnreadMessage};
 use super::large::LargeAnswers;
 use super::page::{self, PageNode};
 use super::problem::Problem;
+use super::recovery::Recovery;
 use super::routes::{routes, unknown_path, wrong_method};
 use super::runtime::NodeRuntime;
 use super::shared_store::SharedStore;
 use super::token::{Fault, Token, TokenError};
 use super::view::problem_metrics;
 use super::views::{PORT_KEY, Views};
-use super::writer::SharedWriter;
+use super::writer::KeyWriter;
 use super::{history, scrape, services};
 use crate::Metrics;
 
@@ -82,6 +83,8 @@ impl Api {
             receives_messages: false,
             registrations: None,
             writer: None,
+            recovery: None,
+            unread: Vec::new(),
             shared_map: None,
             shared_store: None,
         }
@@ -164,7 +167,9 @@ pub struct ApiBuilder {
     on_reload: Option<OnReload>,
     receives_messages: bool,
     registrations: Option<Arc<Registrations>>,
-    writer: Option<SharedWriter>,
+    writer: Option<Arc<dyn KeyWriter>>,
+    recovery: Option<Arc<dyn Recovery>>,
+    unread: Vec<UnreadMessage>,
     shared_map: Option<SharedMap>,
     shared_store: Option<Arc<dyn SharedStore>>,
 }
@@ -315,10 +320,12 @@ impl ApiBuilder {
             receives_messages,
             registrations,
             writer,
+            recovery,
+            unread,
             shared_map,
             shared_store,
         } = self;
-        let inbox = if receives_messages { Some(Inbox::start(&cluster)) } else { None };
+        let inbox = if receives_messages { Some(Inbox::start(&cluster, unread)) } else { None };
         ClusterApi(Arc::new_cyclic(|api: &Weak<Inner>| {
             // The API owns its metrics, and a registry may outlive it.
             let api = api.clone();
@@ -340,6 +347,7 @@ impl ApiBuilder {
                 registrations,
                 offers: Default::default(),
                 writer,
+                recovery,
                 shared_map,
                 shared_store,
                 access,

@@ -29,6 +29,12 @@ impl Problem {
         Problem { status, code, detail: detail.into(), hint: None, field: None, header: None }
     }
 
+    /// Returns the message.
+    #[must_use]
+    pub fn detail(&self) -> &str {
+        &self.detail
+    }
+
     /// Suggests a request that returns more information. It is separate from `detail` so that the CLI can give its own
     /// hint.
     pub(crate) fn hint(mut self, hint: &'static str) -> Problem {

@@ -21,7 +21,9 @@ use super::path::OwnPath;
 use super::problem::{MAX_BODY_BYTES, Problem};
 use super::value::ValueJson;
 use super::view::View;
-use super::{exchanges, forget, join, json, keys, messages, owners, scrape, shared, stats, stream, targets, views};
+use super::{
+    exchanges, forget, join, json, keys, messages, owners, recovery, scrape, shared, stats, stream, targets, views,
+};
 
 /// Builds the routes for `/v1/*`, `/healthz`, `/readyz` and `/metrics`.
 pub(super) fn routes(api: ClusterApi) -> Router {
@@ -53,6 +55,7 @@ pub(super) fn routes(api: ClusterApi) -> Router {
         .route("/v1/join", post(join::join))
         .route("/v1/leave", post(leave))
         .route("/v1/reload", post(reload))
+        .route("/v1/recovery", get(recovery::list).post(recovery::decide))
         .route("/v1/openapi.json", get(openapi))
         .route("/healthz", get(health))
         .route("/readyz", get(ready))

@@ -1,6 +1,5 @@
 //! `/v1/shared`: reads and changes the cluster's shared keys.
 
-pub(super) mod recovery;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -87,7 +86,6 @@ pub(super) fn routes(api: &ClusterApi) -> Router<ClusterApi> {
         .route("/v1/shared/", key.clone())
         .route("/v1/shared/{*key}", key)
         .route("/v1/shared-events", get(stream::events))
-        .route("/v1/shared-recovery", get(recovery::list).post(recovery::decide))
         .with_state(SharedApi { api: api.clone(), map })
 }
 
@@ -229,10 +227,9 @@ pub(super) fn require_open(api: &ClusterApi) -> Result<(), Problem> {
 
 pub(super) fn notices(api: &ClusterApi) -> Vec<Warning> {
     let Some(map) = &api.shared_map else { return Vec::new() };
-    let is_held = is_map_held(map);
-    // Until the map is open, peers may yet supply what it lacks.
-    if is_held || map.is_open() {
-        return api.shared_store.as_ref().map(|store| store.lost().notices(is_held)).unwrap_or_default();
+    // The agent reports why it holds the map.
+    if is_map_held(map) || map.is_open() {
+        return Vec::new();
     }
 
     let since = api.started.elapsed();

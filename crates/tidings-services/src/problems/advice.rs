@@ -96,9 +96,8 @@ pub fn with_flags(advice: &str, asked: &str, api: Option<&str>, token_file: Opti
             continue;
         }
 
-        // Flags follow the name of the command, which for shared keys has two words.
-        let words = 1 + usize::from(line.starts_with("tidings shared "));
-        let (start, rest) = line.split_at(line.match_indices(' ').nth(words).map_or(line.len(), |(at, _)| at));
+        // Flags follow the name of the command.
+        let (start, rest) = line.split_at(line.match_indices(' ').nth(1).map_or(line.len(), |(at, _)| at));
         let flags = [("api", api.filter(|_| is_here)), ("token-file", token_file)];
         let flags = Vec::from_iter(flags.into_iter().filter_map(|(name, value)| Some((name, value?))));
         lines.extend(command_line(start, &flags, &[]).map(|start| start + rest));

@@ -1,336 +1,228 @@
-//! The data directory: the members, the keys that were set or deleted through the API, and the shared keys, which
-//! [`MapStore`] takes care of.
+//! The data directory: the agent's own keys, the shared keys, the members, the history and the unread messages.
 //!
-//! A changed value is on the disk before it is published. Renewals, expiries and edited settings change only the
-//! [`Table`] in memory, and the [`Store`] catches up in the background, so a full or slow disk withdraws no key.
+//! At the start, [`verdict`] decides whose state it is, and [`start`] makes every store follow. What does not apply is
+//! [set aside](set_aside). From then on, memory is the truth, and [`writer`] keeps both databases equal to it.
 
 mod database;
 mod error;
-mod former;
 mod health;
 mod history_file;
 mod journal;
+mod key_store;
+mod keys_aside;
+mod keys_file;
 mod location;
+mod lock;
 mod map_file;
 mod map_lost;
-mod map_origin;
 mod map_store;
+mod map_withheld;
+mod messages;
 mod ownership;
-mod store;
+mod run;
+mod set_aside;
+mod siblings;
+mod start;
 mod table;
+mod verdict;
+mod writer;
 
-use std::fmt;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
 
-use tidings_http::internal::{Diagnostics, MetricsOutput};
+use tidings_http::internal::{
+    AgentOptions, Decision, Diagnostics, MetricsOutput, Recovery, SetAside, SharedStore, take_unread,
+};
+use tidings_http::{Api, ApiBuilder};
 use tidings_services::internal::Warning;
-use tidings_services::internal::registry::Registrations;
-use tidings_tokio::Lifetime;
+use tidings_services::internal::keys::{MAINTENANCE, MODE_KEY};
+use tidings_tokio::Cluster;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
-use tracing::{info, warn};
+use tokio::time::timeout;
+use tracing::{error, info, warn};
 
 pub(crate) use self::error::{DataError, OpenError};
 use self::health::Health;
 use self::history_file::HistoryFile;
-use self::map_origin::MapOrigin;
-pub(super) use self::map_store::MapStore;
-use self::store::{Changes, Owner, Store};
-use self::table::{Now, Table};
+use self::key_store::KeyStore;
+use self::lock::Lock;
+use self::map_store::{Lost, MapStore};
+use self::set_aside::Aside;
+pub(super) use self::start::{Loaded, Opened};
+use self::verdict::Verdict;
 use super::Settings;
-use super::start::Stored;
-use super::writer::lock;
+use super::writer::{Boxed, Publisher, Write, Written};
 
-/// How often the store catches up, unless a key expires sooner.
-const SYNC_INTERVAL: Duration = Duration::from_secs(1);
-/// The bounds of the pause between two commits in the background.
-const MIN_PAUSE: Duration = Duration::from_millis(50);
-const MAX_PAUSE: Duration = Duration::from_secs(10);
-/// How long [`DataDir::flush`] waits for the disk.
+const SERVICES: &str = "services.json";
+/// How long the agent waits for the disk at a start, a reload or a stop.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An open data directory. No other process can write to it meanwhile.
+/// The data directory of a running node. No other process can write to it meanwhile.
 pub(super) struct DataDir {
-    directory: Arc<Directory>,
-    /// `None` if the agent has no shared keys. Their file is then left alone.
-    map_store: Option<Arc<MapStore>>,
-}
-
-struct Directory {
-    path: PathBuf,
-    /// Locked before `table`, and from the choice of changes until the table knows of their commit. So an earlier
-    /// state never overwrites a later one.
-    store: Mutex<Store>,
-    /// Locked while a key is published, and never during I/O.
-    table: Mutex<Table>,
-    health: Health,
-    map_origin: MapOrigin,
-    has_new_seeds: AtomicBool,
-    /// The members of the last run are not expected back. See [`former::give_up_if_abandoned`].
-    was_abandoned: bool,
-    keys_left_behind: Option<Warning>,
-}
-
-fn owner(settings: &Settings) -> Owner {
-    Owner { name: settings.node.name.clone(), cluster_id: settings.node.protocol.cluster_id.clone() }
+    lock: Arc<Lock>,
+    cluster: Cluster,
+    verdict: Verdict,
+    keys: KeyStore,
+    /// `None` if the agent has no shared keys.
+    map: Option<Arc<MapStore>>,
+    history: Arc<HistoryFile>,
+    doubted_drain: Option<Warning>,
 }
 
 impl DataDir {
-    /// Opens the directory that the settings name, or the default one, and reads it. Changes no stored key.
-    pub(super) fn open(settings: &Settings) -> Result<DataDir, OpenError> {
-        let default_of = settings.data_dir.is_none().then(|| owner(settings));
-        let refusal = |path, source| OpenError { path, default_of: default_of.clone(), source };
+    /// Starts the writers, once the node runs with what was `loaded`.
+    pub(super) fn start(loaded: Loaded, publisher: Arc<Publisher>) -> io::Result<Arc<DataDir>> {
+        let Loaded { lock, verdict, keys, map, expects_members, doubted_drain } = loaded;
+        let cluster = publisher.cluster.clone();
+        let history = HistoryFile::new(Arc::clone(&lock), keys.owner.clone(), expects_members);
+        let map = map
+            .zip(cluster.shared_map().ok())
+            .map(|(loaded, map)| MapStore::start(loaded, &cluster, map).map(Arc::new));
+        let (map, keys) = (map.transpose()?, KeyStore::start(keys, publisher)?);
+        Ok(Arc::new(DataDir { lock, cluster, verdict, keys, map, history, doubted_drain }))
+    }
 
-        let path = settings.data_dir.clone().map_or_else(|| location::default_for(&owner(settings)), Ok);
-        let path = path.map_err(|error| refusal(None, error.into()))?;
-        match (ownership::foreign_file(&path), DataDir::open_at(&path, settings)) {
-            (Some(cause), Err(DataError::Io(_))) => Err(refusal(Some(path), DataError::OtherUser(cause))),
-            (cause, opened) => {
-                cause.inspect(|cause| warn!("data_dir {}: {cause}", path.display()));
-                opened.map_err(|error| refusal(Some(path), error))
-            }
+    /// Connects the API. It then answers a write of a shared key only once that is on the disk.
+    pub(super) fn serve(self: Arc<Self>, mut api: ApiBuilder) -> ApiBuilder {
+        if !self.verdict.is_other_node {
+            api = api.unread_messages(messages::take(&self.lock.directory));
         }
-    }
-
-    fn open_at(path: &Path, settings: &Settings) -> Result<DataDir, DataError> {
-        let is_default = settings.data_dir.is_none();
-        let under_other_ids = if is_default { location::under_other_ids(path) } else { Vec::new() };
-        let is_new = !path.join(store::KEYS).exists();
-        // Opening touches the lock.
-        let idle_for = former::idle_for(path).filter(|_| is_default);
-        let (store, rows) = Store::open(path, owner(settings))?;
-        let now = Now::read();
-        let mut table = Table::new(rows, now);
-
-        // A node keeps its own keys when only its cluster id changes.
-        if let Some(other) = store.other_owner().filter(|other| other.name != settings.node.name && table.has_keys(now))
-        {
-            return Err(DataError::OtherNode(other.clone()));
+        if let Some(map) = self.map.clone() {
+            api = api.shared_store(map);
         }
-        former::take_over(path, &store, &owner(settings))?;
-        let was_abandoned = former::give_up_if_abandoned(path, idle_for);
-        info!(path = %path.display(), "the agent keeps its state in data_dir");
-
-        table.configure(settings, now);
-        let health = Health::of_own_keys();
-        let map_origin = MapOrigin::read(path);
-        let directory = Arc::new(Directory {
-            path: path.to_owned(),
-            store: store.into(),
-            table: table.into(),
-            health,
-            map_origin,
-            has_new_seeds: false.into(),
-            was_abandoned,
-            keys_left_behind: is_new.then(|| former::keys_left_behind(&under_other_ids)).flatten(),
-        });
-
-        let open_map = || MapStore::open(Arc::clone(&directory), &settings.node.protocol.cluster_id, &under_other_ids);
-        Ok(DataDir { map_store: settings.node.has_shared_map.then(open_map), directory })
+        api.recovery(self)
     }
 
-    /// Returns the file in which the node remembers its members.
-    pub(super) fn members_file(&self) -> PathBuf {
-        self.directory.path.join(store::MEMBERS)
+    /// Returns the file with the last instances of each service, and whether those that it has now apply.
+    pub(super) fn services_file(&self) -> (PathBuf, bool) {
+        (self.lock.directory.join(SERVICES), !self.verdict.drops_services)
     }
 
-    /// Returns the file with the last instances of each service.
-    pub(super) fn services_file(&self) -> PathBuf {
-        self.directory.path.join(store::SERVICES)
+    pub(super) fn history_file(&self) -> Arc<HistoryFile> {
+        Arc::clone(&self.history)
     }
 
-    pub(super) fn history_file(&self, settings: &Settings) -> Arc<HistoryFile> {
-        HistoryFile::new(Arc::clone(&self.directory), owner(settings))
-    }
-
-    pub(super) fn map_store(&self) -> Option<Arc<MapStore>> {
-        self.map_store.clone()
-    }
-
-    /// Returns the rule for `Builder::withhold_shared_map`. An agent without shared keys needs it too, since it may get
-    /// them back after a move.
-    pub(super) fn withhold_rule(&self) -> impl FnOnce(bool) -> bool + use<> {
-        let directory = Arc::clone(&self.directory);
-        move |has_new_seeds| {
-            directory.has_new_seeds.store(has_new_seeds, Ordering::SeqCst);
-            if has_new_seeds {
-                directory.map_origin.mark_unverified();
-            }
-            directory.map_origin.is_unverified()
-        }
-    }
-
-    /// Returns whether the node has started with none of its former seeds or members as a seed.
-    pub(super) fn has_new_seeds(&self) -> bool {
-        self.directory.has_new_seeds.load(Ordering::SeqCst)
-    }
-
-    pub(super) fn diagnostics(&self) -> &dyn Diagnostics {
-        self
-    }
-
-    /// Returns the health of each file that the agent writes.
-    fn health(&self) -> Vec<&Health> {
-        let of_shared_keys = self.map_store.iter().map(|store| &store.health);
-        [&self.directory.health].into_iter().chain(of_shared_keys).collect()
-    }
-
-    /// Returns the stored writes that still apply.
-    pub(super) fn restore(&self) -> Vec<(String, Stored)> {
-        lock(&self.directory.table).restore(Now::read())
-    }
-
-    /// Gives the restored keys what is left of their lifetimes.
-    pub(super) fn resume(&self, registrations: &Registrations) {
-        for (key, deadline) in lock(&self.directory.table).deadlines() {
-            let Some(value) = registrations.get(key) else { continue };
-            // The key may have expired since `restore`, and a lifetime cannot be zero.
-            let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-            if let Err(error) = registrations.set(key, &value, Lifetime::For(left)) {
-                warn!(key, %error, "cannot restore the TTL of a key");
-            }
-        }
-    }
-
-    /// Calls `publish` if this value is stored with a lifetime of this duration. Never waits for the disk.
-    pub(super) fn renew<T, E>(
-        &self,
-        key: &str,
-        value: &str,
-        lifetime: Lifetime,
-        publish: impl FnOnce() -> Result<T, E>,
-    ) -> Option<Result<T, E>> {
-        let mut table = lock(&self.directory.table);
-        let entry = table.matching(key, value, lifetime)?;
-        let now = Now::read();
-        Some(publish().inspect(|_| entry.renew(now)))
-    }
-
-    /// Stores a new value, or a deletion, and then calls `publish`. So no member sees a change that a crash could
-    /// undo. If `publish` fails, the stored change is taken back.
-    pub(super) fn write<T, E>(
-        &self,
-        key: &str,
-        value: Option<&str>,
-        lifetime: Lifetime,
-        publish: impl FnOnce() -> Result<T, E>,
-    ) -> Result<Result<T, E>, DataError> {
-        let mut store = lock(&self.directory.store);
-        let mut table = lock(&self.directory.table);
-        let previous = table.stored(key).cloned();
-        let written = Now::read();
-
-        // A row names the key's setting, so it is stored again if a reload has changed that during the commit.
-        let mut stored = previous.clone();
-        loop {
-            let row = table.row_for(key, value, lifetime, written);
-            if row == stored {
-                break;
-            }
-
-            let mut changes = table.pending_for_write(Now::read());
-            changes.insert(key.to_owned(), row.clone());
-            drop(table);
-            self.directory.health.observe(|| store.commit(&changes))?;
-
-            changes.remove(key);
-            table = lock(&self.directory.table);
-            table.committed(changes, Now::read());
-            stored = row;
-        }
-
-        let now = Now::read();
-        let published = publish();
-        if published.is_ok() {
-            table.replace(key, stored, now);
-        } else if stored != previous {
-            drop(table);
-            self.directory.health.observe(|| store.commit(&Changes::from([(key.to_owned(), previous)])))?;
-        }
-        Ok(published)
+    /// Stores a write of an own key, and then publishes it.
+    pub(super) fn write(&self, write: Write) -> Boxed<Written> {
+        self.keys.write(write)
     }
 
     /// Calls `publish`, and adopts the settings if it succeeds. Never waits for the disk.
     pub(super) fn reconfigure<E>(&self, settings: &Settings, publish: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
-        let mut table = lock(&self.directory.table);
-        publish()?;
-        table.configure(settings, Now::read());
-        Ok(())
+        self.keys.reconfigure(settings, publish)
     }
 
-    /// Lets the store catch up, again and again.
-    pub(super) async fn keep_stored(&self, registrations: &Registrations) {
-        loop {
-            self.review_lapses(registrations);
-            let began = Instant::now();
-            // Regular jobs would keep the pool's threads from ending.
-            if !self.is_current() || self.directory.health.needs_probe() {
-                self.sync().await;
-            }
-
-            // Leave a slow disk to the writes for half of the time.
-            let pause = began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE);
-            let next_expiry = lock(&self.directory.table).deadlines().map(|(_, at)| at).filter(|at| *at > began).min();
-            let until_expiry = next_expiry.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
-            sleep(until_expiry.min(SYNC_INTERVAL).max(pause)).await;
+    /// Stores the shared writes of other participants until the node stops.
+    pub(super) async fn keep_stored(self: Arc<Self>) {
+        if let Some(map) = &self.map {
+            map.keep_stored().await;
         }
     }
 
-    /// Lets go of the lapsed instances that nobody misses. The others stay stored, so that a restart does not hide them.
-    pub(super) fn review_lapses(&self, registrations: &Registrations) {
-        lock(&self.directory.table).review_lapses(|key| registrations.is_expected(key), Now::read());
-    }
-
-    /// Flushes if edited settings have overridden a stored write, which would otherwise return with the old settings.
+    /// Flushes at the start, if a crash would otherwise bring back what no longer applies.
     pub(super) async fn settle(&self) {
-        if lock(&self.directory.table).has_overridden() {
+        if self.keys.has_overridden() || self.verdict != Verdict::default() {
             self.flush().await;
         }
     }
 
-    /// Stores the pending changes now, unless the disk is too slow.
+    /// Stores the latest changes, unless the disk is too slow.
     pub(super) async fn flush(&self) {
-        if !self.is_current() && timeout(FLUSH_TIMEOUT, self.sync()).await.is_err() {
+        let of_map = async {
+            if let Some(map) = &self.map {
+                let _ = map.store().await;
+            }
+        };
+        // A failure has been logged.
+        if timeout(FLUSH_TIMEOUT, async { tokio::join!(self.keys.flush(), of_map) }).await.is_err() {
             warn!("data_dir has not caught up within {FLUSH_TIMEOUT:?}; the agent does not wait for it");
         }
     }
 
-    fn is_current(&self) -> bool {
-        lock(&self.directory.table).pending(Now::read()).is_empty()
+    /// Stores the direct messages that no listener has read. Returns `false` if any are lost.
+    pub(super) async fn store_unread(&self, api: &Api) -> bool {
+        let (messages, lock) = (take_unread(api).await, Arc::clone(&self.lock));
+        let unread = messages.len();
+        if unread == 0 {
+            return true;
+        }
+
+        let stored = match timeout(FLUSH_TIMEOUT, spawn_blocking(move || messages::store(&lock, messages))).await {
+            Ok(Ok(stored)) => stored.map_err(|error| error.to_string()),
+            _ => Err(format!("the disk did not answer within {FLUSH_TIMEOUT:?}")),
+        };
+        match &stored {
+            Ok(()) => info!(unread, "stored the direct messages that no listener has read"),
+            Err(error) => {
+                error!(unread, error, "cannot store the direct messages that no listener has read; they are lost")
+            }
+        }
+        stored.is_ok()
     }
 
-    async fn sync(&self) {
-        let directory = Arc::clone(&self.directory);
-        // A panic has been reported already.
-        let _ = spawn_blocking(move || directory.sync()).await;
+    /// Returns the health of each database.
+    fn health(&self) -> Vec<&Health> {
+        [self.keys.health()].into_iter().chain(self.map.iter().map(|map| map.health())).collect()
+    }
+
+    async fn recover(&self, decision: Decision) -> Result<SetAside, String> {
+        let (own, shared) = (self.keys.set_aside(), self.map.as_ref().map(|map| map.lost()).unwrap_or_default());
+        let mut is_for_map = !shared.writes.is_empty() || shared.unreadable.is_some();
+        if let Decision::Restore { keys: Some(keys) } = &decision {
+            let has = |writes: &[Aside], key: &String| writes.iter().any(|it| it.key == *key);
+            is_for_map = keys.iter().any(|key| has(&shared.writes, key) || !has(&own, key));
+            let unknown = keys.iter().find(|key| !has(&own, key) && !has(&shared.writes, key));
+            if let Some(key) = unknown.filter(|_| shared.unreadable.is_none()) {
+                return Err(format!("no value of {key:?} is set aside; 'tidings recover' lists those that are"));
+            }
+        }
+
+        let shared = match self.map.as_ref().filter(|_| is_for_map) {
+            Some(map) => map.decide(decision.clone()).await?,
+            None => Lost::default(),
+        };
+        let own = match decision {
+            // To give up a file is a decision of its own.
+            _ if own.is_empty() || shared.unreadable.is_some() => Vec::new(),
+            Decision::Restore { keys } => self.keys.restore(keys.as_ref()).await?,
+            Decision::Discard {} => self.keys.discard().await?,
+        };
+        Ok(listed(own, shared))
+    }
+}
+
+fn listed(own: Vec<Aside>, shared: Lost) -> SetAside {
+    SetAside {
+        unreadable: shared.unreadable,
+        values: own.into_iter().chain(shared.writes).map(Aside::listed).collect(),
+    }
+}
+
+impl Recovery for DataDir {
+    fn list(&self) -> SetAside {
+        listed(self.keys.set_aside(), self.map.as_ref().map(|map| Arc::unwrap_or_clone(map.lost())).unwrap_or_default())
+    }
+
+    fn decide(self: Arc<Self>, decision: Decision) -> Boxed<Result<SetAside, String>> {
+        // Once begun, it completes even if the caller hangs up.
+        let task = tokio::spawn(async move { self.recover(decision).await });
+        Box::pin(async { task.await.map_err(|error| format!("the decision did not complete: {error}"))? })
     }
 }
 
 impl Diagnostics for DataDir {
     fn notices(&self) -> Vec<Warning> {
-        let of_files = self.health().into_iter().filter_map(Health::warning).chain(self.directory.map_origin.warning());
-        of_files.chain(self.directory.keys_left_behind.clone()).collect()
+        let mut notices = Vec::from_iter(self.health().into_iter().filter_map(Health::warning));
+        notices.extend(set_aside::notices(&self.keys.set_aside(), false));
+        notices.extend(self.map.iter().flat_map(|map| map.notices()));
+        notices
+            .extend(self.doubted_drain.clone().filter(|_| self.cluster.get(MODE_KEY).as_deref() == Some(MAINTENANCE)));
+        notices
     }
 
     fn metrics(&self, out: &mut MetricsOutput<'_>) -> fmt::Result {
         health::metrics(&self.health(), out)
-    }
-}
-
-impl Directory {
-    fn sync(&self) {
-        let mut store = lock(&self.store);
-        let changes = lock(&self.table).pending(Now::read());
-        if changes.is_empty() && !self.health.needs_probe() {
-            return;
-        }
-
-        // After a failure, the changes are still pending.
-        if self.health.observe(|| store.commit(&changes)).is_ok() {
-            lock(&self.table).committed(changes, Now::read());
-        }
     }
 }

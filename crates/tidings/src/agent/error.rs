@@ -27,6 +27,8 @@ pub(crate) enum AgentError {
         source: io::Error,
     },
     DataDir(OpenError),
+    /// The system refuses a thread for the data directory.
+    Thread(io::Error),
     Start(Box<StartError>),
     Output(io::Error),
 }
@@ -80,6 +82,9 @@ impl fmt::Display for AgentError {
                 write!(f, "--dns: cannot listen on {address} ({source}); use a free port above 1023, such as 8600")
             }
             AgentError::DataDir(error) => error.fmt(f),
+            AgentError::Thread(error) => {
+                write!(f, "cannot start the thread that writes data_dir: {error}; raise the limit on threads")
+            }
             AgentError::Start(source) => write!(f, "the node did not start: {source}"),
             AgentError::Output(error) => write!(f, "cannot write to the output: {error}"),
         }

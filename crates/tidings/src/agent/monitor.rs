@@ -25,6 +25,8 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
 
+#[cfg(feature = "data-dir")]
+pub(super) use self::addresses::is_own;
 use self::health::{Health, Status};
 use self::host_ip::HostIp;
 use self::impairment::{Cause, Impairment};

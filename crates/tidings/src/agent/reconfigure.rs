@@ -96,7 +96,7 @@ impl Reconfigurer {
         });
         let answer = done.await.map_err(|error| format!("the reload did not complete: {error}"))?;
 
-        self.writer.settle().await;
+        self.writer.flush().await;
         answer
     }
 
@@ -112,7 +112,7 @@ impl Reconfigurer {
         if let Err(error) = done.await {
             error!("the reload did not complete: {error}");
         }
-        self.writer.settle().await;
+        self.writer.flush().await;
     }
 
     fn plan(&self, configuration: &Configuration) -> Result<Plan, AgentError> {

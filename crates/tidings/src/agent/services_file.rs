@@ -1,7 +1,6 @@
 //! The file in the data directory with the last instances of each service. It is only a cache, so trouble with it never
 //! stops the agent.
 
-use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -10,7 +9,6 @@ use std::time::{Duration, Instant, SystemTime};
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::{Catalogue, Saved, SavedServices};
 use tidings_tokio::internal::replace_file;
-use tidings_tokio::{Cluster, SeedState};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -27,6 +25,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Serialize, Deserialize)]
 struct Contents {
     cluster_id: String,
+    /// Empty. Earlier versions read no file without it.
     seeds: Vec<String>,
     written_at: SystemTime,
     /// When an agent last knew that there were no other instances.
@@ -38,7 +37,6 @@ struct Contents {
 pub(super) struct ServicesFile {
     path: PathBuf,
     cluster_id: String,
-    cluster: Cluster,
     hold: Duration,
     catalogue: Catalogue,
     /// Locked during each write, so that an earlier state never overwrites a later one.
@@ -46,26 +44,21 @@ pub(super) struct ServicesFile {
 }
 
 impl ServicesFile {
-    pub(super) fn new(
-        path: PathBuf,
-        settings: &Settings,
-        cluster: &Cluster,
-        catalogue: Catalogue,
-    ) -> Arc<ServicesFile> {
+    pub(super) fn new(path: PathBuf, settings: &Settings, catalogue: Catalogue) -> Arc<ServicesFile> {
         Arc::new(ServicesFile {
             path,
             cluster_id: settings.node.protocol.cluster_id.clone(),
-            cluster: cluster.clone(),
             hold: settings.service_hold,
             catalogue,
             is_failing: Mutex::new(false),
         })
     }
 
-    /// Restores the stored instances, and returns the task that keeps the file current.
-    pub(super) async fn restore(self: Arc<Self>, has_new_seeds: bool) -> impl Future<Output = ()> + Send {
+    /// Restores the stored instances if they `apply`, and returns the task that keeps the file current.
+    pub(super) async fn restore(self: Arc<Self>, apply: bool) -> impl Future<Output = ()> + Send {
         let file = Arc::clone(&self);
-        let read = spawn_blocking(move || file.read(has_new_seeds)).await.unwrap_or_else(|panic| Err(panic.into()));
+        let read = move || if apply { file.read() } else { Ok(Saved::default()) };
+        let read = spawn_blocking(read).await.unwrap_or_else(|panic| Err(panic.into()));
         let saved = read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 warn!(path = %self.path.display(), %error, "cannot read the last instances; the agent starts without them");
@@ -89,7 +82,7 @@ impl ServicesFile {
         let mut stored_at = Instant::now();
         loop {
             sleep(CHECK_INTERVAL).await;
-            let current = Some((self.catalogue.save().ageless(), self.seeds()));
+            let current = Some(self.catalogue.save().ageless());
             // After a crash, live instances age from the last write. That costs at most a tenth of their hold.
             let is_old = !self.hold.is_zero() && stored_at.elapsed() >= self.hold / 10;
             if (current != stored || is_old) && Arc::clone(&self).store().await {
@@ -116,23 +109,11 @@ impl ServicesFile {
         spawn_blocking(store).await.unwrap_or(false)
     }
 
-    /// Returns the present seeds. This node's own address says nothing about its cluster.
-    fn seeds(&self) -> Vec<String> {
-        let others = self.cluster.seeds().into_iter().filter(|seed| seed.state != SeedState::ThisNode);
-        others.map(|seed| seed.address.to_string()).collect()
-    }
-
-    fn read(&self, has_new_seeds: bool) -> io::Result<Saved> {
-        let Contents { cluster_id, seeds, written_at, complete_at, services } =
+    fn read(&self) -> io::Result<Saved> {
+        let Contents { cluster_id, written_at, complete_at, services, .. } =
             serde_json::from_str(&words::read(&self.path)?)?;
-
-        // Of the seeds of a reload, the node remembers only those that answered.
-        let has_new_seeds = has_new_seeds && !self.seeds().iter().any(|seed| seeds.contains(seed));
-        if cluster_id != self.cluster_id || has_new_seeds {
-            info!("the agent has another cluster_id or none of its former seeds, so it ignores its last instances");
-            // At the next start, these seeds may no longer be new.
-            let _ = fs::remove_file(&self.path);
-            return Ok(Saved::default());
+        if cluster_id != self.cluster_id {
+            return Err(io::Error::other(format!("they are those of the cluster {cluster_id:?}")));
         }
 
         let complete_ago = complete_at.map(|at| written_at.duration_since(at).unwrap_or_default());
@@ -147,7 +128,7 @@ impl ServicesFile {
         let written_at = SystemTime::now();
         let contents = Contents {
             cluster_id: self.cluster_id.clone(),
-            seeds: self.seeds(),
+            seeds: Vec::new(),
             written_at,
             complete_at: complete_ago.and_then(|ago| written_at.checked_sub(ago)),
             services,

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use tidings_services::internal::keys::{check_instance, classify};
 use tidings_services::internal::registry::{self, Input, Registrations, Registry, Source};
-use tidings_tokio::internal::{called_by, check_addresses, check_quietly, withhold_shared_map};
+use tidings_tokio::internal::{Unstarted, called_by, check_addresses, check_quietly};
 use tidings_tokio::{Builder, Cluster, Lifetime, StartError};
 
 use super::config::{ConfigError, Loaded, Settings};
-use super::data_dir::DataDir;
+use super::data_dir::{DataDir, Opened};
+use super::writer::{Publisher, Writer};
 use super::{AgentError, plaintext};
 
 /// The last write of a key in the data directory.
@@ -33,30 +34,25 @@ pub(super) async fn check_first(loaded: &Loaded) -> Result<(), AgentError> {
 }
 
 /// Opens the data directory, if there is one.
-pub(super) fn prepare(loaded: &Loaded) -> Result<Option<DataDir>, AgentError> {
+pub(super) fn prepare(loaded: &Loaded) -> Result<Option<Opened>, AgentError> {
     let settings = &loaded.settings;
-    settings.has_data_dir().then(|| DataDir::open(settings).map_err(AgentError::DataDir)).transpose()
+    settings.has_data_dir().then(|| Opened::open(settings).map_err(AgentError::DataDir)).transpose()
 }
 
 /// Starts the node. It has its stored keys and the results of its checks before it dials anybody.
 pub(super) async fn start(
     loaded: &Loaded,
-    data_dir: Option<&DataDir>,
+    data_dir: Option<Opened>,
     check_results: Vec<(String, String)>,
-) -> Result<(Cluster, Arc<Registrations>), AgentError> {
-    let mut builder = builder(&loaded.settings);
-    if let Some(data_dir) = &data_dir {
-        builder = builder.remember_members(data_dir.members_file());
-        let is_lost = data_dir.map_store().is_some_and(|store| store.starts_without_keys());
-        builder = withhold_shared_map(builder, data_dir.withhold_rule(), is_lost);
-    }
-    if let Some(store) = data_dir.and_then(DataDir::map_store) {
-        builder = builder.restore_shared_map(store.entries().await);
-    }
+) -> Result<Writer, AgentError> {
+    let settings = &loaded.settings;
+    let node = Unstarted::bind(builder(settings)).await.map_err(|error| refusal(loaded, error))?;
+    let data_dir = data_dir.map(|it| it.load(settings, node.identity())).transpose().map_err(AgentError::DataDir)?;
 
-    let (registry, key_values) =
-        first_keys(loaded, &check_results, &data_dir.map(DataDir::restore).unwrap_or_default());
-    let cluster = builder.key_values(key_values).start().await.map_err(|error| match error {
+    let stored = data_dir.as_ref().map(|it| it.own_keys()).unwrap_or_default();
+    let (registry, key_values) = first_keys(loaded, &check_results, &stored);
+    let restore = |builder| data_dir.iter().fold(builder, |builder, it| it.restore(builder)).key_values(key_values);
+    let cluster = node.start(restore).await.map_err(|error| match error {
         // The key-values of the settings have passed in `check_first`.
         StartError::KeyValue { source, .. } if data_dir.is_some() => {
             ConfigError::Part { subject: "the keys in data_dir exceed the current limits".to_owned(), source }.into()
@@ -64,10 +60,10 @@ pub(super) async fn start(
         error => refusal(loaded, error),
     })?;
     let registrations = Registrations::new(&cluster, registry);
-    if let Some(data_dir) = data_dir {
-        data_dir.resume(&registrations);
-    }
-    Ok((cluster, registrations))
+    let publisher = Publisher::new(cluster, registrations, settings);
+    let data_dir =
+        data_dir.map(|it| DataDir::start(it, Arc::clone(&publisher))).transpose().map_err(AgentError::Thread)?;
+    Ok(Writer { publisher, data_dir })
 }
 
 /// Returns the registry and the key-values with which the node starts. Stored writes override the settings.

@@ -13,6 +13,7 @@ use tidings_tokio::core::ParseAddressError;
 
 use super::address::ApiAddress;
 use super::history::HistoryArgs;
+use super::recover::RecoverArgs;
 use super::shared::SharedCommand;
 use crate::words::{duration, key_value, plain};
 
@@ -232,6 +233,11 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
+    /// List, restore or discard the stored keys that the agent has set aside.
+    ///
+    /// It sets own and shared keys aside if they may be another cluster's or another node's, or may have been deleted.
+    #[command(after_help = "Example:\n  tidings recover --restore feature.search")]
+    Recover(RecoverArgs),
     /// Print a link to the agent's web UI.
     ///
     /// The link contains the token, so keep it to yourself.

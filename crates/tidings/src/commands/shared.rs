@@ -1,7 +1,6 @@
 //! `tidings shared`: reads and changes the cluster's shared keys.
 
 mod args;
-mod recover;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -37,7 +36,6 @@ pub(crate) async fn run(command: SharedCommand) -> Result<(), CommandError> {
         SharedCommand::Delete { key, write } => change(&key, None, None, &write).await,
         SharedCommand::List { prefix, read } => list(&prefix.unwrap_or_default(), &read).await,
         SharedCommand::Watch { prefix, api } => watch::watch(&prefix.unwrap_or_default(), &api).await,
-        SharedCommand::Recover(args) => recover::recover(args).await,
     };
     result.map_err(|error| error.without_route(CommandError::NoSharedKeys))
 }

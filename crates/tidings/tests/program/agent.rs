@@ -2,6 +2,7 @@
 
 mod checks;
 mod data_dir;
+mod disk;
 #[cfg(feature = "dns")]
 mod dns;
 mod drains;
@@ -18,6 +19,7 @@ mod log;
 mod messages;
 mod metrics;
 mod mistakes;
+mod moves;
 #[cfg(all(feature = "dns", feature = "key"))]
 mod one_host;
 mod page;

@@ -19,6 +19,10 @@ impl Endpoint {
         match *self {}
     }
 
+    pub(crate) fn trusted_ids(&self) -> Vec<String> {
+        match *self {}
+    }
+
     pub(crate) fn handshakes(&self) -> [u64; 2] {
         match *self {}
     }

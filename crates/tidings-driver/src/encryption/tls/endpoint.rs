@@ -161,6 +161,11 @@ impl Endpoint {
         Some(self.current.read().unwrap_or_else(PoisonError::into_inner).own.as_ref()?.trust.clone())
     }
 
+    /// Returns the ids of the trusted CAs, or none if they are unknown.
+    pub(crate) fn trusted_ids(&self) -> Vec<String> {
+        self.trust().iter().flat_map(Trust::trusted).map(|id| format!("{id:08x}")).collect()
+    }
+
     pub(crate) fn expiry_warning(&self) -> Option<String> {
         self.current.read().unwrap_or_else(PoisonError::into_inner).expiry_warning()
     }

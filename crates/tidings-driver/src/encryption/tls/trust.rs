@@ -39,6 +39,10 @@ impl Trust {
         is_refused || refuses
     }
 
+    pub(super) fn trusted(&self) -> &BTreeSet<u32> {
+        &self.trusted
+    }
+
     fn accepts(&self, other: &Trust) -> Option<bool> {
         if self.trusted.is_empty() || other.issuers.is_empty() {
             return None;

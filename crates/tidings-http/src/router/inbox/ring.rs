@@ -1,6 +1,7 @@
 //! The latest messages by their sequence numbers, and all direct ones that no listener has read.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::mem::take;
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -117,6 +118,12 @@ impl Ring {
                 self.older.insert(self.dropped, oldest);
             }
         }
+    }
+
+    /// Empties the ring, and returns the unread direct messages, oldest first.
+    pub(super) fn take_unread(&mut self) -> impl Iterator<Item = Entry> + use<> {
+        (self.dropped, self.bytes, self.unread, self.unread_bytes) = (self.newest(), 0, 0, 0);
+        take(&mut self.older).into_values().chain(take(&mut self.entries)).filter(|entry| entry.kind.is_unread())
     }
 
     /// Returns whether this was an unread direct message.

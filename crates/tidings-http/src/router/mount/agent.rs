@@ -11,8 +11,10 @@ use super::{Api, ApiBuilder};
 use crate::router::access::TokenSource;
 use crate::router::api::ReloadRequest;
 use crate::router::diagnostics::Diagnostics;
+use crate::router::inbox::UnreadMessage;
+use crate::router::recovery::Recovery;
 use crate::router::shared_store::SharedStore;
-use crate::router::writer::{KeyWriter, SharedWriter};
+use crate::router::writer::KeyWriter;
 
 /// The agent's options of an [`ApiBuilder`]. They are in a trait, so that they are no part of the builder's public API.
 pub trait AgentOptions {
@@ -33,8 +35,14 @@ pub trait AgentOptions {
     /// Adds `/v1/drain` for the registry through which the [`key_writer`](AgentOptions::key_writer) publishes.
     fn registrations(self, registrations: Arc<Registrations>) -> ApiBuilder;
 
-    /// Makes writes of shared keys wait for the agent's disk, and reports the keys that the disk has lost or set aside.
+    /// Makes writes of shared keys wait for the agent's disk.
     fn shared_store(self, store: Arc<dyn SharedStore>) -> ApiBuilder;
+
+    /// Passes `/v1/recovery` to the agent's data directory.
+    fn recovery(self, recovery: Arc<dyn Recovery>) -> ApiBuilder;
+
+    /// Starts the inbox with the messages that the last run has left.
+    fn unread_messages(self, messages: Vec<UnreadMessage>) -> ApiBuilder;
 
     /// Adds the agent's metric `tidings_log_lines_lost_total`.
     fn log_lines_lost(self, count: fn() -> u64) -> ApiBuilder;
@@ -66,7 +74,7 @@ impl AgentOptions for ApiBuilder {
     }
 
     fn key_writer(mut self, keys: Arc<dyn KeyWriter>) -> ApiBuilder {
-        self.writer = Some(SharedWriter::new(keys));
+        self.writer = Some(keys);
         self
     }
 
@@ -77,6 +85,16 @@ impl AgentOptions for ApiBuilder {
 
     fn shared_store(mut self, store: Arc<dyn SharedStore>) -> ApiBuilder {
         self.shared_store = Some(store);
+        self
+    }
+
+    fn recovery(mut self, recovery: Arc<dyn Recovery>) -> ApiBuilder {
+        self.recovery = Some(recovery);
+        self
+    }
+
+    fn unread_messages(mut self, messages: Vec<UnreadMessage>) -> ApiBuilder {
+        self.unread = messages;
         self
     }
 
@@ -103,6 +121,14 @@ pub fn catalogue_of(api: &Api) -> Option<Catalogue> {
 #[must_use]
 pub fn history_of(api: &Api) -> Option<History> {
     api.0.history.clone()
+}
+
+/// Takes the direct messages that no listener has read out of the inbox, for the agent's data directory.
+pub async fn take_unread(api: &Api) -> Vec<UnreadMessage> {
+    match &api.0.inbox {
+        Some(inbox) => inbox.take_unread(&api.0.cluster).await,
+        None => Vec::new(),
+    }
 }
 
 /// Returns whether [`Api::set_leaving`] was called or `POST /v1/leave` was accepted.

@@ -234,7 +234,7 @@ impl Drains {
 
     fn warnings(&self, scope: &Scope) -> Vec<String> {
         let mut warnings = sentences(still_serving(&self.catalogue, scope).into_iter());
-        if !self.api.writer.as_ref().is_some_and(|writer| writer.keys.is_durable()) {
+        if !self.api.writer.as_ref().is_some_and(|writer| writer.is_durable()) {
             warnings.push("the drain ends if the agent restarts, because it has no data directory".to_owned());
         }
         warnings

@@ -3,13 +3,13 @@
 //! SQLite's file format does not change. The files use a rollback journal and no write-ahead log, so that every
 //! acknowledged write is in the one file: SQLite would silently drop the damaged part of a log.
 //!
-//! To change a table or the checksum, raise [`FORMAT`], convert older files in one transaction, and add a sample to
+//! A new table needs no new format if older versions can ignore it. To change a table or the checksum, raise [`FORMAT`], convert older files in one transaction, and add a sample to
 //! `tests/data-dirs`.
 
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rusqlite::{Connection, MAIN_DB, OpenFlags};
 use tracing::warn;
@@ -21,8 +21,39 @@ use super::{DataError, journal};
 pub(super) const FORMAT: i32 = 1;
 const APPLICATION_ID: i32 = i32::from_be_bytes(*b"tdgs");
 
+/// Appended to the name of a file for that of its journal.
+pub(super) const JOURNAL: &str = "-journal";
+
 /// How long to wait for a lock: for a killed agent to exit, or for a backup to finish.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
+
+/// Tells a file from one that has taken its place, and from its own earlier states.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    /// The device and the inode, on systems that have them.
+    file: (u64, u64),
+    length: u64,
+    modified: SystemTime,
+}
+
+impl Fingerprint {
+    /// Returns `None` if there is no such file.
+    pub(super) fn of(path: &Path) -> io::Result<Option<Fingerprint>> {
+        let metadata = match fs::metadata(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            found => found?,
+        };
+        let file = cfg_select! {
+            unix => (std::os::unix::fs::MetadataExt::dev(&metadata), std::os::unix::fs::MetadataExt::ino(&metadata)),
+            _ => (0, 0),
+        };
+        Ok(Some(Fingerprint { file, length: metadata.len(), modified: metadata.modified()? }))
+    }
+
+    pub(super) fn is_same_file(&self, other: &Fingerprint) -> bool {
+        self.file == other.file
+    }
+}
 
 /// Opens a file for writing.
 pub(super) fn connect(path: &Path) -> Result<Connection, DataError> {
@@ -48,20 +79,47 @@ pub(super) fn make_durable(connection: &Connection) -> rusqlite::Result<()> {
 /// Builds the file under another name first. So an empty or incomplete one is always damage, and never a first start
 /// that was interrupted.
 pub(super) fn create(path: &Path, fill: impl FnOnce(&Connection) -> rusqlite::Result<()>) -> Result<(), DataError> {
+    Ok(put_in_place(&build(path, fill)?, path)?)
+}
+
+/// The first half of [`create`]. Returns the name of the new file.
+pub(super) fn build(path: &Path, fill: impl FnOnce(&Connection) -> rusqlite::Result<()>) -> Result<PathBuf, DataError> {
     let new = with_suffix(path, ".new");
     create_empty(&new)?;
 
-    let connection = connect(&new)?;
-    connection
-        .execute_batch("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; BEGIN")?;
-    write_header(&connection)?;
-    fill(&connection)?;
-    connection.execute_batch("COMMIT")?;
-    drop(connection);
+    let write = || -> Result<(), DataError> {
+        let connection = connect(&new)?;
+        connection
+            .execute_batch("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; BEGIN")?;
+        write_header(&connection)?;
+        fill(&connection)?;
+        Ok(connection.execute_batch("COMMIT")?)
+    };
+    // The other files need what is left of a full disk.
+    write().inspect_err(|_| _ = fs::remove_file(&new))?;
+    Ok(new)
+}
 
+pub(super) fn put_in_place(new: &Path, path: &Path) -> io::Result<()> {
     // SQLite would apply the journal of a file that was moved away to the new one.
-    create_empty(&with_suffix(path, "-journal"))?;
-    Ok(fs::rename(new, path)?)
+    create_empty(&with_suffix(path, JOURNAL))?;
+    fs::rename(new, path)
+}
+
+/// Appends `label` and an unused number to the name of a file and its journal. Returns the file's new path.
+pub(super) fn move_aside(path: &Path, label: &str) -> io::Result<PathBuf> {
+    let mut number = 1_u64;
+    while exists(&with_suffix(path, &format!("{label}{number}")))? {
+        number += 1;
+    }
+
+    let new = with_suffix(path, &format!("{label}{number}"));
+    fs::rename(path, &new)?;
+    let journal = with_suffix(path, JOURNAL);
+    if fs::metadata(&journal).is_ok_and(|it| it.len() > 0) {
+        fs::rename(journal, with_suffix(&new, JOURNAL))?;
+    }
+    Ok(new)
 }
 
 pub(super) fn write_header(connection: &Connection) -> rusqlite::Result<()> {
@@ -104,7 +162,7 @@ pub(super) fn checksum(columns: &[Option<&str>]) -> i64 {
 }
 
 pub(super) fn set_foreign_journal_aside(path: &Path) -> io::Result<()> {
-    let journal = with_suffix(path, "-journal");
+    let journal = with_suffix(path, JOURNAL);
     // SQLite deals with files that are missing, too short or unreadable.
     if journal::is_foreign(&journal, path).unwrap_or(false) {
         fs::rename(&journal, with_suffix(&journal, ".old"))?;

@@ -2,67 +2,68 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{fmt, io};
 
-use tidings_http::internal::{Diagnostics, SharedStore};
+use tidings_http::internal::{Diagnostics, MetricsOutput};
+use tidings_http::{Api, ApiBuilder};
+use tidings_services::internal::Warning;
 use tidings_services::internal::history::{History, Record};
-use tidings_services::internal::registry::Registrations;
-use tidings_tokio::{Cluster, Lifetime, SharedEntry, SharedMap};
+use tidings_tokio::Builder;
+use tidings_tokio::internal::Identity;
 use tokio::sync::oneshot;
 
 use super::Settings;
 use super::start::Stored;
+use super::writer::{Boxed, Publisher, Write, Written};
 
-pub(crate) type DataError = &'static str;
 pub(crate) type OpenError = &'static str;
+pub(super) type Opened = DataDir;
+pub(super) type Loaded = DataDir;
 
 pub(super) enum DataDir {}
 
 impl DataDir {
-    pub(super) fn open(_: &Settings) -> Result<DataDir, OpenError> {
+    pub(super) fn open(_: &Settings) -> Result<Opened, OpenError> {
         Err("data_dir: this program was built without data directories; build it with the feature data-dir")
     }
 
-    pub(super) fn services_file(&self) -> PathBuf {
+    pub(super) fn load(self, _: &Settings, _: Identity) -> Result<Loaded, OpenError> {
+        match self {}
+    }
+
+    pub(super) fn own_keys(&self) -> Vec<(String, Stored)> {
         match *self {}
     }
 
-    pub(super) fn members_file(&self) -> PathBuf {
+    pub(super) fn restore(&self, _: Builder) -> Builder {
         match *self {}
     }
 
-    pub(super) fn history_file(&self, _: &Settings) -> Arc<HistoryFile> {
+    pub(super) fn start(loaded: Loaded, _: Arc<Publisher>) -> io::Result<Arc<DataDir>> {
+        match loaded {}
+    }
+
+    pub(super) fn serve(self: Arc<Self>, _: ApiBuilder) -> ApiBuilder {
         match *self {}
     }
 
-    pub(super) fn map_store(&self) -> Option<Arc<MapStore>> {
+    pub(super) fn services_file(&self) -> (PathBuf, bool) {
         match *self {}
     }
 
-    pub(super) fn withhold_rule(&self) -> fn(bool) -> bool {
+    pub(super) fn history_file(&self) -> Arc<HistoryFile> {
         match *self {}
     }
 
-    pub(super) fn has_new_seeds(&self) -> bool {
+    pub(super) fn write(&self, _: Write) -> Boxed<Written> {
         match *self {}
     }
 
-    pub(super) fn restore(&self) -> Vec<(String, Stored)> {
+    pub(super) fn reconfigure<T>(&self, _: &Settings, _: impl FnOnce() -> T) -> T {
         match *self {}
     }
 
-    pub(super) fn resume(&self, _: &Registrations) {
-        match *self {}
-    }
-
-    pub(super) fn diagnostics(&self) -> &dyn Diagnostics {
-        match *self {}
-    }
-
-    pub(super) async fn keep_stored(&self, _: &Registrations) {
-        match *self {}
-    }
-
-    pub(super) fn review_lapses(&self, _: &Registrations) {
+    pub(super) async fn keep_stored(self: Arc<Self>) {
         match *self {}
     }
 
@@ -74,49 +75,17 @@ impl DataDir {
         match *self {}
     }
 
-    pub(super) fn reconfigure<T>(&self, _: &Settings, _: impl FnOnce() -> T) -> T {
-        match *self {}
-    }
-
-    pub(super) fn renew<T>(&self, _: &str, _: &str, _: Lifetime, _: impl FnOnce() -> T) -> Option<T> {
-        match *self {}
-    }
-
-    pub(super) fn write<T>(
-        &self,
-        _: &str,
-        _: Option<&str>,
-        _: Lifetime,
-        _: impl FnOnce() -> T,
-    ) -> Result<T, DataError> {
+    pub(super) async fn store_unread(&self, _: &Api) -> bool {
         match *self {}
     }
 }
 
-pub(super) enum MapStore {}
-
-impl MapStore {
-    pub(super) fn attach(&self, _: &Cluster) {
+impl Diagnostics for DataDir {
+    fn notices(&self) -> Vec<Warning> {
         match *self {}
     }
 
-    pub(super) fn starts_without_keys(&self) -> bool {
-        match *self {}
-    }
-
-    pub(super) async fn entries(&self) -> Vec<SharedEntry> {
-        match *self {}
-    }
-
-    pub(super) async fn keep_stored(self: Arc<Self>, _: SharedMap) {
-        match *self {}
-    }
-
-    pub(super) fn for_api(self: Arc<Self>, _: SharedMap) -> Arc<dyn SharedStore> {
-        match *self {}
-    }
-
-    pub(super) async fn flush(self: Arc<Self>, _: SharedMap) {
+    fn metrics(&self, _: &mut MetricsOutput<'_>) -> fmt::Result {
         match *self {}
     }
 }

@@ -6,13 +6,13 @@ use std::{fmt, io};
 use rusqlite::ErrorCode;
 
 use super::database::FORMAT;
-use super::store::{KEYS, Owner};
+use super::keys_file::KEYS;
+use super::run::Owner;
 
 /// A failure to open or change the data directory. What it held is unchanged.
 #[derive(Debug)]
 pub(crate) enum DataError {
     InUse,
-    OtherNode(Owner),
     /// A file belongs to another user. The text has the way out.
     OtherUser(String),
     LaterFormat(i32),
@@ -75,12 +75,6 @@ impl fmt::Display for DataError {
             DataError::InUse => {
                 f.write_str("it is in use by another process; stop that one, or give each agent its own directory")
             }
-            DataError::OtherNode(Owner { name, cluster_id }) => write!(
-                f,
-                "it belongs to the node {name:?} of the cluster {cluster_id:?}, and holds its keys. If this host was \
-                 cloned or renamed, move {KEYS} away to start without them, or use another directory. Take that name \
-                 and cluster_id only if no other host runs under them"
-            ),
             DataError::OtherUser(cause) => f.write_str(cause),
             DataError::LaterFormat(format) => write!(
                 f,

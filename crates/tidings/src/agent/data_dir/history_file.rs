@@ -3,8 +3,7 @@
 //! Nothing waits for this file, and trouble with it only warns.
 
 use std::fs;
-use std::path::PathBuf;
-use std::sync::atomic::Ordering;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -15,8 +14,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use super::store::Owner;
-use super::{DataError, Directory, database};
+use super::lock::Lock;
+use super::run::Owner;
+use super::{DataError, database};
 use crate::agent::writer::lock;
 
 pub(super) const HISTORY: &str = "history.sqlite";
@@ -39,8 +39,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(15);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(in crate::agent) struct HistoryFile {
-    directory: Arc<Directory>,
+    lock: Arc<Lock>,
     owner: Owner,
+    /// Whether the members of the last run are still expected.
+    expects_members: bool,
     /// Locked during each write.
     state: Mutex<State>,
 }
@@ -58,8 +60,8 @@ enum State {
 }
 
 impl HistoryFile {
-    pub(super) fn new(directory: Arc<Directory>, owner: Owner) -> Arc<HistoryFile> {
-        Arc::new(HistoryFile { directory, owner, state: Mutex::new(State::Unread) })
+    pub(super) fn new(lock: Arc<Lock>, owner: Owner, expects_members: bool) -> Arc<HistoryFile> {
+        Arc::new(HistoryFile { lock, owner, expects_members, state: Mutex::new(State::Unread) })
     }
 
     /// Sends the stored record to `history`, and then stores its changes.
@@ -74,7 +76,7 @@ impl HistoryFile {
             Err(error) => return warn!(error, "cannot read {HISTORY}; this run keeps its history only in memory"),
         };
 
-        if self.directory.was_abandoned || self.directory.has_new_seeds.load(Ordering::SeqCst) {
+        if !self.expects_members {
             record.expect_nobody();
         }
         *lock(&self.state) = state;
@@ -121,16 +123,15 @@ impl HistoryFile {
         spawn_blocking(store).await.unwrap_or(false)
     }
 
-    /// SQLite would read a relative path that begins with `file:` as a URI.
-    fn path(&self) -> Result<PathBuf, DataError> {
-        Ok(std::path::absolute(&self.directory.path)?.join(HISTORY))
+    fn path(&self) -> PathBuf {
+        self.lock.directory.join(HISTORY)
     }
 
     fn read(&self) -> Result<(Record, State), DataError> {
         let mut record = Record::default();
         let state = match self.read_into(&mut record) {
             Ok(()) => State::Current,
-            Err(error @ (DataError::Damaged(_) | DataError::OtherNode(_))) => {
+            Err(error @ DataError::Damaged(_)) => {
                 warn!(error = describe(error), "{HISTORY} is replaced, and kept as {HISTORY}{SET_ASIDE}");
                 State::Unusable
             }
@@ -141,7 +142,7 @@ impl HistoryFile {
 
     /// Of a damaged file, this reads the entries that are intact and within reach.
     fn read_into(&self, record: &mut Record) -> Result<(), DataError> {
-        let path = self.path()?;
+        let path = self.path();
         if !database::exists(&path)? {
             return Ok(());
         }
@@ -154,9 +155,8 @@ impl HistoryFile {
             return verdict;
         }
 
-        let owner = Owner::read(&file)?;
-        if owner != self.owner {
-            return Err(DataError::OtherNode(owner));
+        if Owner::read(&file)? != self.owner {
+            return Err(DataError::Damaged("it names another node than the directory's other files".to_owned()));
         }
 
         let mut select = file.prepare("SELECT key, value, checksum FROM entries ORDER BY key")?;
@@ -176,8 +176,8 @@ impl HistoryFile {
             return Ok(());
         }
 
-        lock(&self.directory.store).lock_directory()?;
-        let path = self.path()?;
+        self.lock.hold()?;
+        let path = self.path();
         if state == State::Unusable {
             fs::rename(&path, database::with_suffix(&path, SET_ASIDE))?;
         }
@@ -192,15 +192,30 @@ impl HistoryFile {
         }
 
         let keys = history.record().keys();
-        let created = database::create(&path, |file| {
+        database::create(&path, |file| {
             file.execute_batch(TABLES)?;
             file.execute("INSERT INTO owner VALUES (?1, ?2)", [&self.owner.name, &self.owner.cluster_id])?;
             copy(history, &keys, file)
-        });
-        // The keys need what is left of a full disk.
-        created.inspect_err(|_| _ = fs::remove_file(database::with_suffix(&path, ".new")))?;
-        Ok(database::sync_directory(&self.directory.path)?)
+        })?;
+        Ok(self.lock.sync()?)
     }
+}
+
+/// Returns the node that has written the history in `directory`.
+pub(super) fn owner(directory: &Path) -> Option<Owner> {
+    let path = directory.join(HISTORY);
+    database::set_foreign_journal_aside(&path).ok()?;
+    Owner::read(&database::connect_to_read(&path).ok()?).ok()
+}
+
+/// Renames the history in `directory`, which is another node's.
+pub(super) fn set_aside(directory: &Path) -> std::io::Result<()> {
+    let path = directory.join(HISTORY);
+    if database::exists(&path)? {
+        fs::rename(&path, database::with_suffix(&path, SET_ASIDE))?;
+        warn!("{HISTORY} is that of another node or cluster, and is kept as {HISTORY}{SET_ASIDE}");
+    }
+    Ok(())
 }
 
 /// Locks the record for one entry at a time. What changes meanwhile is part of the next write.
@@ -226,7 +241,6 @@ fn checksum(key: &str, value: &str) -> i64 {
 fn describe(error: DataError) -> String {
     match error {
         DataError::Damaged(what) => format!("it is damaged ({what})"),
-        DataError::OtherNode(Owner { name, cluster_id }) => format!("it is that of {name} in the cluster {cluster_id}"),
         error => error.to_string(),
     }
 }

@@ -6,7 +6,7 @@ use std::{fs, io};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::store::{self, Owner};
+use super::run::Owner;
 use crate::state_dir::{provided_dir, state_dir};
 
 /// Capitals are encoded too, since some file systems ignore case.
@@ -28,12 +28,19 @@ pub(super) fn default_for(owner: &Owner) -> io::Result<PathBuf> {
     Ok(base.join(component("cluster", &owner.cluster_id)).join(component("name", &owner.name)))
 }
 
-/// Returns the default directories of the same name under other cluster ids. One that is in use is left out: its agent
-/// is a namesake in another cluster, and no earlier run of this one.
-pub(super) fn under_other_ids(default: &Path) -> Vec<PathBuf> {
-    let (Some(base), Some(name)) = (default.ancestors().nth(2), default.file_name()) else { return Vec::new() };
-    let all = fs::read_dir(base).into_iter().flatten().flatten().map(|cluster| cluster.path().join(name));
-    all.filter(|path| path != default && path.is_dir() && !store::is_in_use(path)).collect()
+/// Returns the other default directories with the same name or the same cluster id.
+pub(super) fn beside(default: &Path) -> Vec<PathBuf> {
+    let mut ancestors = default.ancestors().skip(1);
+    let (Some(name), Some(cluster), Some(base)) = (default.file_name(), ancestors.next(), ancestors.next()) else {
+        return Vec::new();
+    };
+    let labelled = |directory: &Path, label: &'static str| {
+        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+        entries.filter(move |it| it.file_name().as_encoded_bytes().starts_with(label.as_bytes())).map(|it| it.path())
+    };
+
+    let all = labelled(base, "cluster=").map(|other| other.join(name)).chain(labelled(cluster, "name="));
+    all.filter(|path| path != default && path.is_dir()).collect()
 }
 
 /// The label also keeps `..`, an empty text and the names of Windows' devices from having their special meaning.

@@ -1,120 +1,175 @@
-//! The rows of a [`MapFile`] that are not part of the map: those of former cluster ids, and values that were set aside.
-//!
-//! They stay in the file until the map has them, or the operator discards them.
+//! The rows of a [`MapFile`] that are set aside. They stay in the file until the map has them, or the operator discards them.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tidings_http::internal::LostValue;
-use tidings_tokio::internal::shown_path;
-use tidings_tokio::{SharedEntry, SharedMap};
-use tracing::warn;
+use tidings_tokio::SharedEntry;
 
-use super::map_file::{MapFile, SHARED, Section};
-
-/// Returns whether the map has an entry that is at least as late.
-fn is_covered(map: &SharedMap, entry: &SharedEntry) -> bool {
-    map.entry(&entry.key).is_some_and(|held| held.stamp >= entry.stamp)
-}
+use super::map_file::{self, MapFile, Rows, Section};
+use super::set_aside::{Aside, Reason};
 
 impl MapFile {
-    /// Returns the rows that the operator can restore, last key first.
-    fn other_rows(&self) -> impl Iterator<Item = (&Section, &SharedEntry)> {
-        let others = self.rows().rev().take_while(|(section, _)| **section != Section::Map);
-        others.filter(|(section, _)| !matches!(section, Section::FormerSetAside(_)))
+    /// Stages entries that the map does not get, with the next commit.
+    pub(super) fn set_aside(&mut self, reason: &Reason, entries: Vec<SharedEntry>) {
+        let section = Section::Aside(reason.clone().into());
+        for entry in entries {
+            self.stage(section.clone(), Arc::clone(&entry.key), Some(entry));
+        }
     }
 
-    /// Returns whether the file has no entry of this cluster, but values of a former one.
-    pub(super) fn has_only_former_values(&self) -> bool {
-        self.rows().all(|(section, _)| !matches!(section, Section::Map | Section::SetAside))
-            && self.other_rows().any(|(_, entry)| entry.value.is_some())
+    /// Stages rows of any section as another cluster's. The same rows get the same place, so a crash doubles nothing.
+    pub(super) fn set_foreign(&mut self, rows: Rows) {
+        let mut sections: BTreeMap<Section, Vec<SharedEntry>> = BTreeMap::new();
+        for ((section, _), entry) in rows {
+            sections.entry(section).or_default().push(entry);
+        }
+        for (section, entries) in sections {
+            let label = section.label(self.cluster_id());
+            let batch = entries.iter().fold(0, |sum, entry| sum ^ map_file::checksum(&label, entry)).cast_unsigned();
+            self.set_aside(&Reason::OtherCluster { batch }, entries);
+        }
     }
 
-    /// Stages the rows that the files in other directories have under other cluster ids. Those files stay as they are,
-    /// since another agent may use them.
-    pub(super) fn import(&mut self, directories: &[PathBuf], cluster_id: &str) {
-        for directory in directories {
-            let other = match MapFile::read_as_guest(directory, cluster_id) {
-                Ok((other, None)) => other,
-                Ok((other, Some(damage))) => {
-                    warn!("{} is damaged ({damage}); only its intact keys can be carried over", shown(directory));
-                    other
-                }
-                Err(error) => {
-                    warn!(
-                        "{} may have shared keys of a former cluster_id, but cannot be read: {error}",
-                        shown(directory)
-                    );
-                    continue;
-                }
+    /// Returns the rows that are set aside, last key first.
+    fn aside_rows(&self) -> impl Iterator<Item = (&Reason, &SharedEntry)> {
+        self.rows().rev().map_while(|(section, entry)| match section {
+            Section::Aside(reason) => Some((&**reason, entry)),
+            Section::Map | Section::Dormant(_) => None,
+        })
+    }
+
+    fn in_map(&self, entry: &SharedEntry) -> Option<&SharedEntry> {
+        self.row(&Section::Map, &entry.key)
+    }
+
+    /// Returns whether the operator has to decide on a row. A later write ends that, unless its writer may never have known
+    /// of the row.
+    fn is_lacking(&self, reason: &Reason, entry: &SharedEntry) -> bool {
+        let present = self.in_map(entry);
+        let is_later = present.is_none_or(|it| it.stamp < entry.stamp);
+        let differs = present.and_then(|it| it.value.as_ref()) != entry.value.as_ref();
+        match reason {
+            Reason::MayBeDeleted | Reason::FormerId { .. } => entry.value.is_some() && is_later,
+            Reason::OtherDirectory { .. } | Reason::FormerName { .. } => differs && is_later,
+            Reason::OtherCluster { .. } => differs && (entry.value.is_some() || is_later),
+            Reason::WrittenAlone => differs,
+        }
+    }
+
+    fn lacking(&self) -> impl Iterator<Item = (&Reason, &SharedEntry)> {
+        self.aside_rows().filter(|(reason, entry)| self.is_lacking(reason, entry))
+    }
+
+    /// Returns whether the map must stay closed: this host has written what it lacks, in another directory, or under a former
+    /// id while it has nothing under this one.
+    pub(super) fn must_hold(&self) -> bool {
+        let has_none = || {
+            self.rows().next().is_none_or(|(section, _)| *section != Section::Map)
+                && self.aside_rows().all(|(reason, _)| *reason != Reason::MayBeDeleted)
+        };
+        self.lacking().any(|(reason, _)| matches!(reason, Reason::OtherDirectory { .. }))
+            || (self.lacking().any(|(reason, _)| matches!(reason, Reason::FormerId { .. })) && has_none())
+    }
+
+    /// Returns the writes that the operator has to decide on.
+    pub(super) fn list(&self) -> Vec<Aside> {
+        let mut writes = Vec::from_iter(self.lacking().map(|(reason, entry)| listed(reason, entry)));
+        writes.reverse();
+        writes
+    }
+
+    /// Returns the listed writes to restore, and the entries that do it. These replace later writes only for named `keys`.
+    ///
+    /// Without names, they include the deletions of keys that the map lacks, which keep another host's older copy out.
+    pub(super) fn to_restore(&self, keys: Option<&BTreeSet<String>>) -> (Vec<Aside>, Vec<SharedEntry>) {
+        let mut latest: BTreeMap<&str, (&Reason, &SharedEntry)> = BTreeMap::new();
+        for row @ (reason, entry) in self.aside_rows() {
+            let is_wanted = match keys {
+                Some(keys) => keys.contains(&*entry.key) && self.is_lacking(reason, entry),
+                None => self.in_map(entry).is_none_or(|it| it.stamp < entry.stamp && self.is_lacking(reason, entry)),
             };
-            for (section, entry) in other.rows().filter(|(section, _)| matches!(section, Section::Former(_))) {
-                if self.row(section, &entry.key).is_none_or(|known| known.stamp < entry.stamp) {
-                    self.stage(section.clone(), Arc::clone(&entry.key), Some(entry.clone()));
-                }
+            if is_wanted && latest.get(&*entry.key).is_none_or(|(_, other)| other.stamp < entry.stamp) {
+                latest.insert(&entry.key, row);
             }
         }
-    }
 
-    /// Returns the values that the map lacks, or all of them before the node has a map.
-    pub(super) fn lost_values(&self, map: Option<&SharedMap>) -> Vec<LostValue> {
-        let lost = self.other_rows().filter(|(_, entry)| map.is_none_or(|map| !is_covered(map, entry)));
-        let values = lost.filter_map(|(section, entry)| {
-            let former_cluster_id = if let Section::Former(id) = section { Some(id.to_string()) } else { None };
-            let (key, value) = (entry.key.to_string(), entry.value.as_deref()?.to_owned());
-            Some(LostValue { key, value, stamp: entry.stamp, former_cluster_id })
-        });
-        let mut values: Vec<_> = values.collect();
-        values.reverse();
-        values
-    }
-
-    /// Returns the entries to merge for these keys, or for all. A deletion is among them only if the map lacks its key: it
-    /// is to keep another host's older copy out, and must remove no value of this cluster.
-    pub(super) fn to_restore(&self, map: &SharedMap, keys: Option<&BTreeSet<String>>) -> Vec<SharedEntry> {
-        let is_wanted = |entry: &&SharedEntry| match keys {
-            Some(keys) => entry.value.is_some() && keys.contains(&*entry.key),
-            None => entry.value.is_some() || map.entry(&entry.key).is_none(),
+        let winning = |(_, entry): &(&Reason, &SharedEntry)| {
+            let stamp = self.in_map(entry).map_or(0, |it| it.stamp + 1).max(entry.stamp);
+            SharedEntry::new(Arc::clone(&entry.key), entry.value.clone(), stamp)
         };
-        self.other_rows().map(|(_, entry)| entry).filter(is_wanted).cloned().collect()
+        let writes = latest.values().filter(|(reason, entry)| self.is_lacking(reason, entry));
+        (writes.map(|(reason, entry)| listed(reason, entry)).collect(), latest.values().map(winning).collect())
     }
 
-    /// Stages the removal of all rows that are not the map's.
-    pub(super) fn discard_lost(&mut self) {
-        self.remove_others(|_, _, _| true);
-    }
+    /// Stages the removal of the rows that are no longer lacking. Those of a former id go only once they were carried over. If
+    /// the keys merely have later values here, the host may yet return to that cluster.
+    pub(super) fn prune(&mut self) {
+        let values = || self.aside_rows().filter(|(_, entry)| entry.value.is_some());
+        let mut carried_over =
+            BTreeSet::from_iter(values().filter(|(_, it)| self.in_map(it) == Some(it)).map(|(reason, _)| reason));
+        self.lacking().for_each(|(reason, _)| _ = carried_over.remove(reason));
+        let carried_over = BTreeSet::from_iter(carried_over.into_iter().cloned());
 
-    /// Stages the removal of the rows that the map's own rows replace. Those of a former id go only once they were carried
-    /// over. If the keys merely have later values here, the host may yet return to that cluster.
-    pub(super) fn prune_lost(&mut self) {
-        let is_replaced = |file: &MapFile, entry: &SharedEntry| {
-            file.row(&Section::Map, &entry.key).is_some_and(|it| it.stamp >= entry.stamp)
-        };
-
-        let (mut related, mut lacking) = (BTreeSet::new(), BTreeSet::new());
-        for (section, entry) in self.other_rows().filter(|(_, entry)| entry.value.is_some()) {
-            if self.row(&Section::Map, &entry.key) == Some(entry) {
-                related.insert(section.clone());
-            } else if !is_replaced(self, entry) {
-                lacking.insert(section.clone());
-            }
-        }
-        self.remove_others(|file, section, entry| match section {
-            Section::SetAside => is_replaced(file, entry),
-            _ => related.contains(section) && !lacking.contains(section),
+        self.remove(|file, reason, entry| match reason {
+            Reason::FormerId { .. } => carried_over.contains(reason),
+            _ => !file.is_lacking(reason, entry),
         });
     }
 
-    fn remove_others(&mut self, is_unwanted: impl Fn(&MapFile, &Section, &SharedEntry) -> bool) {
-        let unwanted = self.other_rows().filter(|(section, entry)| is_unwanted(self, section, entry));
-        for (section, key) in Vec::from_iter(unwanted.map(|(section, entry)| (section.clone(), Arc::clone(&entry.key))))
-        {
-            self.stage(section, key, None);
+    /// Stages the removal of some rows that are set aside.
+    pub(super) fn remove(&mut self, is_unwanted: impl Fn(&MapFile, &Reason, &SharedEntry) -> bool) {
+        let unwanted = self.aside_rows().filter(|(reason, entry)| is_unwanted(self, reason, entry));
+        for (reason, key) in Vec::from_iter(unwanted.map(|(reason, entry)| (reason.clone(), Arc::clone(&entry.key)))) {
+            self.stage(Section::Aside(reason.into()), key, None);
         }
     }
 }
 
-fn shown(directory: &std::path::Path) -> String {
-    shown_path(&directory.join(SHARED)).to_string()
+fn listed(reason: &Reason, entry: &SharedEntry) -> Aside {
+    let (key, value) = (entry.key.to_string(), entry.value.as_deref().map(str::to_owned));
+    Aside { key, value, is_shared: true, stamp: entry.stamp, reason: reason.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::lock::Lock;
+    use super::*;
+
+    /// Returns a file whose map has `k=cluster` with the stamp 5, after a restart.
+    fn with_aside(reason: &Reason, value: Option<&str>, stamp: u64) -> MapFile {
+        let directory = tempfile::tempdir().unwrap();
+        let lock = Arc::new(Lock::new(directory.path()).unwrap());
+        let (mut file, _) = MapFile::open(&lock, "test").unwrap();
+        file.stage(Section::Map, "k".into(), Some(SharedEntry::new("k", Some("cluster".into()), 5)));
+        file.set_aside(reason, vec![SharedEntry::new("k", value.map(Arc::from), stamp)]);
+        file.prune();
+        file.commit().unwrap();
+        MapFile::open(&lock, "test").unwrap().0
+    }
+
+    #[test]
+    fn value_that_lost_to_a_later_one_is_restored_only_by_its_name() {
+        for reason in [Reason::WrittenAlone, Reason::OtherCluster { batch: 1 }] {
+            let file = with_aside(&reason, Some("mine"), 3);
+            assert_eq!(Vec::from_iter(file.list().into_iter().map(|it| it.reason)), [reason.clone()]);
+            assert_eq!(file.to_restore(None).1, []);
+            assert_eq!(
+                file.to_restore(Some(&["k".to_owned()].into())).1,
+                [SharedEntry::new("k", Some("mine".into()), 6)]
+            );
+
+            assert_eq!(with_aside(&reason, Some("mine"), 9).to_restore(None).1[0].stamp, 9);
+            assert_eq!(with_aside(&reason, Some("cluster"), 9).rows().count(), 1);
+        }
+    }
+
+    #[test]
+    fn only_a_later_write_in_another_directory_holds_the_map() {
+        let reason = Reason::OtherDirectory { path: "/a".into(), name: "a".into(), cluster_id: "test".into() };
+        let rows = [(Some("new"), 9), (None, 9), (Some("old"), 3), (Some("cluster"), 9)];
+        assert_eq!(
+            rows.map(|(value, stamp)| with_aside(&reason, value, stamp).must_hold()),
+            [true, true, false, false]
+        );
+    }
 }

@@ -5,15 +5,15 @@
 //!
 //! A lapsed instance keeps its row with a lifetime of zero, which every version takes for expired.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use tidings_services::internal::keys::{is_drain, is_instance};
 use tidings_tokio::Lifetime;
 use tracing::info;
 
-use super::SYNC_INTERVAL;
-use super::store::{Changes, Row};
+use super::keys_file::{Changes, Row};
 use crate::agent::Settings;
 use crate::agent::start::Stored;
 
@@ -24,21 +24,23 @@ const TOLERANCE_MS: u64 = 100;
 #[derive(Clone, Copy)]
 pub(super) struct Now {
     instant: Instant,
-    unix_ms: i64,
+    pub(super) unix_ms: i64,
 }
 
+/// The background visits only the keys that were touched, and those whose lifetimes have ended.
 pub(super) struct Table {
-    /// The entries that may need a commit without a write. The background visits only these.
-    watched: BTreeMap<String, Entry>,
-    /// The others: they have no lifetime, and the store is up to date on them.
-    settled: BTreeMap<String, Entry>,
+    entries: BTreeMap<Arc<str>, Entry>,
+    /// The keys whose rows may need a commit without a write.
+    touched: BTreeSet<Arc<str>>,
+    /// The keys that have a lifetime, by its end.
+    deadlines: BTreeSet<(Instant, Arc<str>)>,
+    /// How the two clocks stood when all stored expiries were last checked.
+    clocks: Now,
     /// The key-values in the settings.
     configured: BTreeMap<String, String>,
-    /// From when a write takes the pending changes along again.
-    next_scan: Instant,
 }
 
-pub(super) struct Entry {
+struct Entry {
     stored: Row,
     /// The end of the key's lifetime, if it has one.
     deadline: Option<Instant>,
@@ -58,79 +60,102 @@ impl Now {
 
 impl Table {
     pub(super) fn new(rows: Vec<Row>, now: Now) -> Table {
-        let entries = rows.into_iter().map(|row| {
+        let (entries, touched, deadlines, configured) = Default::default();
+        let mut table = Table { entries, touched, deadlines, clocks: now, configured };
+        for row in rows {
             // If the clock was set back, at most the whole lifetime is left.
             let left = row.expires_ms.map(|expires| expires.saturating_sub(now.unix_ms.max(row.written_ms)));
-            let deadline = left.map(|left| now.instant + duration(left));
-            (row.key.clone(), Entry::new(row, deadline))
-        });
-        let (settled, watched) = entries.partition(|(_, entry)| entry.is_settled());
-        Table { watched, settled, configured: BTreeMap::new(), next_scan: now.instant }
+            table.insert(Entry::new(row, left.map(|left| now.instant + duration(left))));
+        }
+        table
     }
 
     /// Adopts the settings. They override the writes to keys that were edited, or that now belong to a check. But a
     /// drain stays unless the settings now have another mode.
     pub(super) fn configure(&mut self, settings: &Settings, now: Now) {
         self.configured = settings.node.key_values.iter().cloned().collect();
-        for (key, entry) in self.watched.iter_mut().chain(&mut self.settled).filter(|(_, entry)| !entry.is_overridden) {
+        for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.is_overridden) {
             let is_checked = settings.checks.iter().any(|check| check.writes(key));
-            let setting = self.configured.get(key);
+            let setting = self.configured.get(&**key);
             let drains = |value: &str| is_drain(key, value);
             if entry.value(now).is_some_and(drains) && setting.is_none_or(|setting| drains(setting)) {
                 entry.setting = setting.cloned();
             }
             if is_checked || entry.setting.as_ref() != setting {
-                info!(key, "the settings of this key were edited, so its stored change no longer applies");
+                info!(key = &**key, "the settings of this key were edited, so its stored change no longer applies");
                 entry.is_overridden = true;
             }
+            if entry.is_overridden || entry.setting != entry.stored.setting {
+                self.touched.insert(Arc::clone(key));
+            }
         }
-        self.watched.extend(self.settled.extract_if(.., |_, entry| !entry.is_settled()));
     }
 
-    /// Returns whether any row sets a key or hides a setting.
-    pub(super) fn has_keys(&self, now: Now) -> bool {
-        self.entries().any(|(_, entry)| entry.value(now).is_some() || entry.stored.setting.is_some())
+    /// Returns the rows that set a key or hide a setting.
+    pub(super) fn in_force(&self, now: Now) -> impl Iterator<Item = &Row> {
+        self.entries.values().filter(move |entry| entry.is_in_force(now)).map(|entry| &entry.stored)
+    }
+
+    /// Removes the rows that are not `kept`, and returns those of them that were in force.
+    pub(super) fn take_all_but(&mut self, is_kept: impl Fn(&Row) -> bool, now: Now) -> Vec<Row> {
+        let keys =
+            Vec::from_iter(self.entries.iter().filter(|(_, it)| !is_kept(&it.stored)).map(|(key, _)| Arc::clone(key)));
+        let taken = keys.iter().filter_map(|key| self.remove(key));
+        taken.filter(|entry| entry.is_in_force(now)).map(|entry| entry.stored).collect()
     }
 
     pub(super) fn has_overridden(&self) -> bool {
-        self.watched.values().any(|entry| entry.is_overridden || entry.setting != entry.stored.setting)
+        let mut touched = self.touched.iter().filter_map(|key| self.entries.get(key));
+        touched.any(|entry| entry.is_overridden || entry.setting != entry.stored.setting)
     }
 
     /// Returns the writes that still apply, in the order of their keys.
     pub(super) fn restore(&self, now: Now) -> Vec<(String, Stored)> {
-        let applying = self.entries().filter(|(_, entry)| !entry.is_overridden);
+        let applying = self.entries.iter().filter(|(_, entry)| !entry.is_overridden);
         let stored = |entry: &Entry| match entry.value(now) {
             Some(value) => Stored::Value(value.to_owned()),
             None if entry.is_missed() => Stored::Lapsed,
             None => Stored::Deleted,
         };
-        let mut writes: Vec<_> = applying.map(|(key, entry)| (key.clone(), stored(entry))).collect();
-        writes.sort_by(|(a, _), (b, _)| a.cmp(b));
-        writes
+        applying.map(|(key, entry)| (key.to_string(), stored(entry))).collect()
     }
 
+    /// Lets go of the lapsed instances that nobody misses. The others stay stored, so that a restart does not hide them.
     pub(super) fn review_lapses(&mut self, is_expected: impl Fn(&str) -> bool, now: Now) {
-        for (key, entry) in self.watched.iter_mut().filter(|(_, entry)| entry.value(now).is_none()) {
-            entry.is_unmissed = !is_expected(key);
+        for (_, key) in self.deadlines.iter().take_while(|(at, _)| *at <= now.instant) {
+            self.entries.get_mut(key).into_iter().for_each(|entry| entry.is_unmissed = !is_expected(key));
         }
     }
 
+    /// Returns the keys that have a lifetime with its end, earliest first.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = (&str, Instant)> {
-        let applying = self.watched.iter().filter(|(_, entry)| !entry.is_overridden);
-        applying.filter_map(|(key, entry)| Some((key.as_str(), entry.deadline?)))
+        self.deadlines.iter().filter(|(_, key)| !self.entries[key].is_overridden).map(|(at, key)| (&**key, *at))
     }
 
     pub(super) fn stored(&self, key: &str) -> Option<&Row> {
-        self.watched.get(key).or_else(|| self.settled.get(key)).map(|entry| &entry.stored)
+        self.entries.get(key).map(|entry| &entry.stored)
     }
 
-    /// Returns the entry that this write would only renew. It may have expired.
-    pub(super) fn matching(&mut self, key: &str, value: &str, lifetime: Lifetime) -> Option<&mut Entry> {
-        self.watched.get_mut(key).or_else(|| self.settled.get_mut(key)).filter(|entry| {
+    /// Returns all rows as they were last stored.
+    pub(super) fn rows(&self) -> Changes {
+        self.entries.iter().map(|(key, entry)| (key.to_string(), Some(entry.stored.clone()))).collect()
+    }
+
+    /// Returns whether this write would only renew its key, which may have expired.
+    pub(super) fn is_renewal(&self, key: &str, value: &str, lifetime: Lifetime) -> bool {
+        self.entries.get(key).is_some_and(|entry| {
             !entry.is_overridden
                 && entry.stored.value.as_deref() == Some(value)
                 && entry.lifetime_ms() == lifetime_ms(lifetime)
         })
+    }
+
+    /// Starts a key's lifetime again.
+    pub(super) fn renew(&mut self, key: &str, now: Now) {
+        let Some(mut entry) = self.remove(key) else { return };
+        entry.is_unmissed = false;
+        entry.deadline = entry.lifetime_ms().map(|lifetime| now.instant + duration(lifetime));
+        self.insert(entry);
     }
 
     /// Returns the row that stores a write. A deletion needs one only to hide a value in the settings.
@@ -147,19 +172,26 @@ impl Table {
 
     /// Notes a write that is stored, and that was published at `now`.
     pub(super) fn replace(&mut self, key: &str, row: Option<Row>, now: Now) {
-        self.watched.remove(key);
-        self.settled.remove(key);
+        self.remove(key);
         if let Some(stored) = row {
-            let mut entry = Entry::new(stored, None);
-            entry.renew(now);
-            self.insert(key.to_owned(), entry);
+            self.insert(Entry::new(stored, None));
+            self.renew(key, now);
         }
     }
 
     /// Returns the changes that would bring the store up to date.
-    pub(super) fn pending(&self, now: Now) -> Changes {
+    pub(super) fn pending(&mut self, now: Now) -> Changes {
+        let expected_ms = self.clocks.unix_ms.saturating_add(millis(now.instant - self.clocks.instant));
+        let has_stepped = expected_ms.abs_diff(now.unix_ms) > TOLERANCE_MS / 2;
+        if has_stepped {
+            self.clocks = now;
+        }
+        let due = self.deadlines.iter().take_while(|(at, _)| has_stepped || *at <= now.instant);
+        self.touched.extend(due.map(|(_, key)| Arc::clone(key)));
+
         let mut changes = Changes::new();
-        for (key, entry) in &self.watched {
+        for entry in self.touched.iter().filter_map(|key| self.entries.get(key)) {
+            let key = &entry.stored.key;
             if entry.is_overridden {
                 changes.insert(key.clone(), None);
                 continue;
@@ -185,23 +217,14 @@ impl Table {
                 changes.insert(key.clone(), Some(row));
             }
         }
+        self.touched.retain(|key| changes.contains_key(&**key));
         changes
-    }
-
-    /// Returns the pending changes that a write takes along, since steady writes would keep them waiting. Finding them
-    /// visits all watched rows, so only one write in each [`SYNC_INTERVAL`] gets any.
-    pub(super) fn pending_for_write(&mut self, now: Now) -> Changes {
-        if now.instant < self.next_scan {
-            return Changes::new();
-        }
-        self.next_scan = now.instant + SYNC_INTERVAL;
-        self.pending(now)
     }
 
     /// Notes that changes from [`pending`](Table::pending) are on the disk.
     pub(super) fn committed(&mut self, changes: Changes, now: Now) {
         for (key, row) in changes {
-            let Some(mut entry) = self.watched.remove(&key) else { unreachable!("only a commit ends a watch") };
+            let Some(mut entry) = self.remove(&key) else { continue };
             match row {
                 Some(row) if row.value.is_some() && row.expires_ms != Some(row.written_ms) => entry.stored = row,
                 // The key was renewed while its expiry was being stored, so it is pending again.
@@ -210,17 +233,25 @@ impl Table {
                 Some(deletion) => (entry.stored, entry.deadline) = (deletion, None),
                 None => continue,
             }
-            self.insert(key, entry);
+            self.insert(entry);
         }
     }
 
-    fn entries(&self) -> impl Iterator<Item = (&String, &Entry)> {
-        self.watched.iter().chain(&self.settled)
+    fn insert(&mut self, entry: Entry) {
+        self.remove(&entry.stored.key);
+        let key: Arc<str> = entry.stored.key.as_str().into();
+        self.deadlines.extend(entry.deadline.map(|at| (at, Arc::clone(&key))));
+        if !entry.is_settled() {
+            self.touched.insert(Arc::clone(&key));
+        }
+        self.entries.insert(key, entry);
     }
 
-    fn insert(&mut self, key: String, entry: Entry) {
-        let entries = if entry.is_settled() { &mut self.settled } else { &mut self.watched };
-        entries.insert(key, entry);
+    fn remove(&mut self, key: &str) -> Option<Entry> {
+        let (key, entry) = self.entries.remove_entry(key)?;
+        self.touched.remove(&key);
+        entry.deadline.inspect(|at| _ = self.deadlines.remove(&(*at, key)));
+        Some(entry)
     }
 }
 
@@ -238,10 +269,8 @@ impl Entry {
         !self.is_unmissed && self.stored.value.as_ref().is_some_and(|value| is_instance(&self.stored.key, value))
     }
 
-    /// Starts the lifetime again.
-    pub(super) fn renew(&mut self, now: Now) {
-        self.is_unmissed = false;
-        self.deadline = self.lifetime_ms().map(|lifetime| now.instant + duration(lifetime));
+    fn is_in_force(&self, now: Now) -> bool {
+        self.value(now).is_some() || (!self.is_overridden && self.stored.value.is_none())
     }
 
     fn lifetime_ms(&self) -> Option<i64> {
@@ -272,8 +301,6 @@ fn duration(millis: i64) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const LIFETIME: Lifetime = Lifetime::For(Duration::from_secs(3));
 
     fn row(written_ms: i64) -> Row {
         Row {
@@ -315,35 +342,25 @@ mod tests {
     }
 
     #[test]
-    fn one_write_a_second_takes_the_pending_changes_along() {
-        let (mut table, now) = start(5_000);
-        table.matching("k", "v", LIFETIME).unwrap().renew(after(now, 500));
-        let taken = [500, 501, 1_499, 1_500].map(|ms| table.pending_for_write(after(now, ms)).len());
-        assert_eq!(taken, [1, 0, 0, 1]);
-    }
-
-    #[test]
-    fn only_keys_with_a_lifetime_are_watched() {
+    fn background_visits_only_the_keys_that_were_renewed_or_have_expired() {
         let now = Now { instant: Instant::now(), unix_ms: 5_000 };
-        let lasting = Row { key: "a".into(), expires_ms: None, ..row(5_000) };
-        let mut table = Table::new(vec![lasting, Row { setting: Some("s".into()), ..row(5_000) }], now);
+        let long = |number| Row { key: format!("long-{number}"), expires_ms: Some(99_000), ..row(5_000) };
+        let short = Row { setting: Some("s".into()), ..row(5_000) };
+        let mut table = Table::new((0..1_000).map(long).chain([short]).collect(), now);
         table.configured.insert("k".into(), "s".into());
-        let watched = |table: &Table| table.watched.keys().cloned().collect::<Vec<_>>();
-        assert_eq!(watched(&table), ["k"]);
-        assert!(table.restore(now).iter().map(|(key, _)| key).eq(["a", "k"]));
+        assert!(table.pending(now).is_empty() && table.touched.is_empty());
 
-        for (lifetime, expected) in [(LIFETIME, &["a", "k"][..]), (Lifetime::Forever, &["k"])] {
-            table.replace("a", table.row_for("a", Some("v"), lifetime, now), now);
-            assert_eq!(watched(&table), expected);
-            assert!(table.matching("a", "v", lifetime).is_some());
-            assert_eq!(table.restore(now).len(), 2);
-        }
+        table.renew("long-7", after(now, 1_000));
+        assert_eq!(table.touched.len(), 1);
+        let later = after(now, 4_000);
+        table.review_lapses(|key| key == "k" || panic!("{key} was visited"), later);
+        let changes = table.pending(later);
+        assert!(changes.keys().eq(["k", "long-7"]));
 
         // The expired key stays as a deletion, which hides its setting.
-        let later = after(now, 4_000);
-        table.committed(table.pending(later), later);
-        assert!(watched(&table).is_empty());
-        assert_eq!(table.stored("k").unwrap().value, None);
+        table.committed(changes, later);
+        assert!(table.pending(later).is_empty() && table.touched.is_empty());
+        assert_eq!((&table.stored("k").unwrap().value, table.deadlines().count()), (&None, 1_000));
     }
 
     #[test]
@@ -351,11 +368,11 @@ mod tests {
         // The commit stores an earlier renewal, or the expiry.
         for begins in [2_000, 4_500] {
             let (mut table, now) = start(5_000);
-            table.matching("k", "v", LIFETIME).unwrap().renew(after(now, 1_000));
+            table.renew("k", after(now, 1_000));
             let changes = table.pending(after(now, begins));
 
             let later = after(now, 5_000);
-            table.matching("k", "v", LIFETIME).unwrap().renew(later);
+            table.renew("k", later);
             table.committed(changes, later);
             assert_eq!(table.pending(later)["k"], Some(row(10_000)));
         }

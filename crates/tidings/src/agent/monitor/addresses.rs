@@ -59,7 +59,7 @@ fn fallbacks(host: &Host, is_down: bool, now: Instant, is_own: impl Fn(IpAddr) -
 }
 
 /// Asks for a route, which sends nothing. Binding would not do, since `ip_nonlocal_bind` allows any address.
-pub(super) fn is_own(ip: IpAddr) -> bool {
+pub(in crate::agent) fn is_own(ip: IpAddr) -> bool {
     let any: IpAddr = if ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let source = |socket: UdpSocket| socket.connect((ip, 9)).and_then(|()| socket.local_addr());
     ip.is_loopback() || UdpSocket::bind((any, 0)).and_then(source).is_ok_and(|source| source.ip() == ip)

@@ -59,29 +59,6 @@ pub(crate) enum SharedCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// List, restore or discard the shared keys that the agent has stored and the map lacks.
-    ///
-    /// These are the keys of a former cluster id, and old values that may have been deleted while the agent was away.
-    #[command(after_help = "Example:\n  tidings shared recover --restore feature.search")]
-    Recover(RecoverArgs),
-}
-
-#[derive(Args, Clone, Debug)]
-pub(crate) struct RecoverArgs {
-    /// Restore only these keys.
-    #[arg(value_name = "KEY", requires = "restore", conflicts_with = "discard")]
-    pub(crate) keys: Vec<String>,
-
-    /// Merge the listed values into the map. They replace no later write.
-    #[arg(long)]
-    pub(crate) restore: bool,
-
-    /// Drop the listed values. If the agent cannot read its file, go on without that instead.
-    #[arg(long, conflicts_with = "restore")]
-    pub(crate) discard: bool,
-
-    #[command(flatten)]
-    pub(crate) api: ApiArgs,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -79,7 +79,7 @@ impl Directory {
         flags
     }
 
-    fn connect(&self) -> Connection {
+    pub(super) fn connect(&self) -> Connection {
         let store = Connection::open(self.store()).unwrap();
         store.busy_timeout(DEADLINE).unwrap();
         store
@@ -91,12 +91,47 @@ impl Directory {
 
     /// Asserts that the agent exits with `code` and says `words`, and that the store is unchanged.
     #[track_caller]
-    fn refuses(&self, more: &[&str], code: i32, words: &[&str]) {
+    pub(super) fn refuses(&self, more: &[&str], code: i32, words: &[&str]) {
         let before = fs::read(self.store()).unwrap();
         let (ended, _, err) = run(&[&["agent", "--listen", "127.0.0.1:0"], &self.flags(more)[..]].concat());
         assert_eq!(ended, Some(code), "{err}");
         assert!(words.iter().all(|word| err.contains(word)), "{err}");
         assert!(fs::read(self.store()).unwrap() == before);
+    }
+}
+
+impl Agent {
+    pub(super) fn stop(mut self) {
+        self.process.signal(Signal::TERM);
+        self.process.wait();
+    }
+
+    /// Returns what is set aside, as in `own role=web`.
+    pub(super) fn set_aside(&self) -> Vec<String> {
+        let spell = |it: &Value| {
+            let kind = if it["shared"] == true { "shared" } else { "own" };
+            format!("{kind} {}={}", it["key"].as_str().unwrap(), it["value"].as_str().unwrap_or("(deleted)"))
+        };
+        self.get("/v1/recovery")["values"].as_array().unwrap().iter().map(spell).collect()
+    }
+
+    /// Waits until `tidings status` prints `words`, and returns all that it has printed.
+    pub(super) fn status_with(&self, words: &str) -> String {
+        eventually(words, || {
+            let (code, out, _) = run(&["status", "--api", &self.http()]);
+            (code == Some(6) && out.contains(words)).then_some(out)
+        })
+    }
+
+    /// Runs the command of `status` that ends in `ending`, as printed, with `more` words. Returns its output.
+    #[track_caller]
+    pub(super) fn follow(&self, status: &str, ending: &str, more: &[&str]) -> String {
+        let mut commands = status.lines().filter_map(|line| line.trim().strip_prefix("tidings "));
+        let command = commands.find(|command| command.ends_with(ending)).unwrap_or_else(|| panic!("{status}"));
+        assert!(command.contains(&self.http()), "{command}");
+        let (code, out, err) = run(&[&command.split(' ').collect::<Vec<_>>()[..], more].concat());
+        assert_eq!(code, Some(0), "{command}: {err}");
+        out
     }
 }
 
@@ -163,8 +198,6 @@ fn unusable_store_fails_startup_and_is_left_untouched() {
     agent.set("mode", "maintenance");
     directory.refuses(&["--name", "one"], 1, &["in use", "its own directory"]);
     drop(agent);
-    directory.refuses(&["--name", "two"], 1, &["belongs to the node \"one\"", "cloned", "no other host"]);
-    directory.refuses(&["--name", "two", "--cluster-id", "other"], 1, &[&format!("{:?}", cluster_id())]);
     directory.refuses(&["--name", "one", "--limits-decode-max-value-bytes", "8"], 2, &["data_dir", "\"mode\""]);
 
     let intact = fs::read(directory.store()).unwrap();

@@ -289,10 +289,10 @@ fn full_disk_damage_and_a_later_format_only_warn() {
     let change = |sql| Connection::open(file(&directory)).unwrap().execute_batch(sql).unwrap();
     change("UPDATE entries SET checksum = 0 WHERE key LIKE 'present/%'");
     survives(directory.agent(&[]), "wrong checksum");
-    survives(directory.agent(&["--cluster-id", "other"]), "it is that of one in the cluster");
+    survives(directory.agent(&["--cluster-id", "other"]), "is that of another node or cluster");
 
     change("PRAGMA user_version = 99");
     let before = fs::read(file(&directory)).unwrap();
-    survives(directory.agent(&[]), "format 99");
+    survives(directory.agent(&["--cluster-id", "other"]), "format 99");
     assert!(fs::read(file(&directory)).unwrap() == before);
 }

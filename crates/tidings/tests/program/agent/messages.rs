@@ -235,3 +235,60 @@ fn invalid_message_requests_are_refused() {
     }
     assert_eq!(["/v1/messages", "/v1/prometheus/k"].map(|path| guarded.call("GET", path, b"").status), [401; 2]);
 }
+
+#[test]
+#[cfg(feature = "data-dir")]
+fn unread_direct_messages_outlast_a_clean_stop_and_arrive_once() {
+    let (sender, directory) = (Agent::start("sender", &[]), super::data_dir::Directory::new());
+    let start = |name: &str| {
+        let agent = Agent::joining(name, &sender, &["--data-dir", directory.path()]);
+        sender.waits_for_member(name, |it| it["state"] == "live" && it["address"] == field(&agent.ready, "address"));
+        agent
+    };
+    let send =
+        |name: &str, body: &[u8]| assert!(sender.call("POST", &format!("/v1/nodes/{name}/send"), body).status < 300);
+
+    let agent = start("one");
+    send("one", b"read");
+    assert_eq!(next(&mut stream(&agent, "")).data["body"], "read");
+    eventually("the end of the stream", || (agent.metric("tidings_event_streams") == 0.0).then_some(()));
+    [&b"first"[..], b"\xff", b"third"].into_iter().for_each(|body| send("one", body));
+    agent.stop();
+    start("one").stop();
+
+    let agent = start("one");
+    let mut messages = stream(&agent, "");
+    let bodies =
+        [(); 3].map(|()| next(&mut messages).data).map(|it| json!([it["from"], it["body"], it["body_base64"]]));
+    assert_eq!(
+        bodies,
+        [json!(["sender", "first", null]), json!(["sender", null, "/w=="]), json!(["sender", "third", null])]
+    );
+    drop(messages);
+    agent.stop();
+
+    // Neither a message that was read nor one for a former name arrives.
+    for name in ["one", "two"] {
+        let agent = start(name);
+        send(name, name.as_bytes());
+        assert_eq!(next(&mut stream(&agent, "")).data["body"], name);
+        eventually("the end of the stream", || (agent.metric("tidings_event_streams") == 0.0).then_some(()));
+        send(name, b"unread");
+        agent.stop();
+    }
+    assert!(std::path::Path::new(directory.path()).join("messages.json.undelivered-1").exists());
+}
+
+#[test]
+#[cfg(feature = "data-dir")]
+fn agent_that_cannot_store_its_unread_messages_fails() {
+    let directory = super::data_dir::Directory::new();
+    let mut agent = directory.limited_agent(super::data_dir::FULL, &[]);
+    let sender = Agent::joining("sender", &agent, &[]);
+    sender.waits_for("one", "live");
+    command(&sender, &["send", "one", "text"]);
+
+    agent.process.signal(rustix::process::Signal::TERM);
+    assert_eq!(agent.process.wait().0.code(), Some(1));
+    assert!(agent.process.log().contains("they are lost"));
+}

@@ -33,8 +33,12 @@ impl Host {
     }
 
     fn start(&self, more: &[&str]) -> Agent {
-        let flags = [&["--listen", &self.address, "--http-allow-anonymous", "--shared"], more].concat();
-        Agent::start_with(self.name, &flags, &self.env())
+        self.start_as(self.name, &[&["--listen", &self.address], more].concat())
+    }
+
+    /// Starts an agent in the same home, by default at another port.
+    fn start_as(&self, name: &str, more: &[&str]) -> Agent {
+        Agent::start_with(name, &[&["--http-allow-anonymous", "--shared"], more].concat(), &self.env())
     }
 
     fn directory(&self) -> PathBuf {
@@ -47,9 +51,13 @@ impl Host {
     }
 }
 
-fn stop(mut agent: Agent) {
-    agent.process.signal(Signal::TERM);
-    agent.process.wait();
+fn age(directory: &Path, days: u64) {
+    for file in fs::read_dir(directory).unwrap() {
+        File::open(file.unwrap().path())
+            .unwrap()
+            .set_modified(SystemTime::now() - Duration::from_hours(24 * days))
+            .unwrap();
+    }
 }
 
 /// Runs an agent that is expected to refuse.
@@ -90,7 +98,7 @@ fn three_agents_keep_all_that_they_confirmed_through_restarts_without_a_pause() 
             agents = [0, 1, 2].map(|index| Some(start(index)));
         }
         for &index in order {
-            stop(agents[index].take().unwrap());
+            agents[index].take().unwrap().stop();
             agents[index] = Some(start(index));
         }
 
@@ -120,12 +128,12 @@ fn dead_member_is_a_problem_after_any_restart_until_it_is_forgotten() {
         eventually("the death", || problem(agent, "member-dead"));
     }
 
-    stop(a);
+    a.stop();
     let a = start(&hosts[0]);
     a.waits_for("db", "dead");
 
     // Now nobody has the member to hand on.
-    [a, b].into_iter().for_each(stop);
+    [a, b].into_iter().for_each(Agent::stop);
     let agents = hosts.each_ref().map(start);
     for agent in &agents {
         assert_eq!(eventually("the stored death", || problem(agent, "member-dead"))["members"], json!(["db"]));
@@ -152,10 +160,7 @@ fn yesterdays_members_on_this_machine_are_not_missed_but_todays_are() {
     assert_eq!(status(&first), 503);
     drop(first);
 
-    for file in fs::read_dir(host.directory()).unwrap() {
-        let yesterday = SystemTime::now() - Duration::from_hours(24);
-        File::open(file.unwrap().path()).unwrap().set_modified(yesterday).unwrap();
-    }
+    age(&host.directory(), 1);
     let first = host.start(&[]);
     eventually("a definite answer", || (status(&first) != 503).then_some(()));
     eventually("a good status", || (first.run(&["status"]).code == Some(0)).then_some(()));
@@ -202,25 +207,155 @@ fn new_cluster_id_names_what_the_former_one_has_stored() {
     let former = cluster_id() + "-former";
     let agent = host.start(&["--cluster-id", &former]).opened();
     agent.share("flag", "on");
+    agent.set("role", "web");
     agent.run(&["drain"]).done();
 
     // As long as it runs, it is a namesake in another cluster.
     let flags = ["--cluster-id", "unrelated", "--shared", "--http-allow-anonymous"];
     let unrelated = Agent::start_with("one", &flags, &host.env()).opened();
     assert_eq!((unrelated.shared(), problem(&unrelated, "keys-left-behind")), (json!({}), None));
-    stop(agent);
+    agent.stop();
 
     let agent = host.start(&[]);
     agent.call("GET", "/v1/shared/flag", b"").is_problem(503, "not-ready", "tidings status");
     assert!(problem(&agent, "shared-lost").unwrap()["text"].as_str().unwrap().contains(&former));
-    let text = problem(&agent, "keys-left-behind").unwrap()["text"].as_str().unwrap().to_owned();
-    agent.run(&["shared", "recover", "--restore"]).done();
-    stop(agent);
+    assert!(eventually("the notice", || agent.notice("keys-left-behind")).contains(&former));
+    assert_eq!(values(&agent)["mode"], "maintenance");
+    assert_eq!(agent.set_aside(), ["own role=web", "shared flag=on"]);
+    agent.run(&["recover", "--restore"]).done();
+    agent.stop();
 
-    fs::copy(text.rsplit('"').nth(1).unwrap(), host.directory().join("keys.sqlite")).unwrap();
     let agent = host.start(&[]).opened();
+    let keys = values(&agent);
+    assert_eq!(
+        (agent.shared(), &keys["mode"], &keys["role"]),
+        (json!({"flag": "on"}), &json!("maintenance"), &json!("web"))
+    );
+    eventually("a good status", || (agent.run(&["status"]).code == Some(0)).then_some(()));
+}
+
+#[test]
+fn rolled_back_cluster_id_holds_the_map_and_names_the_newer_directory() {
+    let host = Host::new("one");
+    let agent = host.start(&[]).opened();
+    agent.share("flag", "old");
+    agent.share("gone", "x");
+    agent.run(&["drain"]).done();
+    agent.stop();
+
+    let newer = cluster_id() + "-newer";
+    let agent = host.start(&["--cluster-id", &newer]);
+    assert_eq!(values(&agent)["mode"], "maintenance");
+    agent.run(&["recover", "--restore"]).done();
+    agent.run(&["undrain"]).done();
+    let agent = agent.opened();
+    agent.share("flag", "new");
+    agent.unshare("gone");
+    agent.stop();
+
+    let agent = host.start(&[]);
+    assert!(agent.notice("keys-left-behind").unwrap().contains("is drained, but was not"));
+    agent.stop();
+    // A restart must not end the problem.
+    let agent = host.start(&[]);
+    agent.call("GET", "/v1/shared/flag?stale", b"").is_problem(503, "not-ready", "tidings status");
+    assert_eq!(agent.set_aside(), ["shared flag=new", "shared gone=(deleted)"]);
+    agent.follow(&agent.status_with(&format!("cluster={newer}/name=one")), "--restore", &[]);
+    assert_eq!(agent.opened().shared(), json!({"flag": "new"}));
+}
+
+#[test]
+fn recreated_container_holds_its_map_and_names_the_former_directory_and_its_drain() {
+    let host = Host::new("first");
+    let agent = host.start(&[]).opened();
+    agent.share("flag", "on");
+    agent.run(&["drain"]).done();
+    agent.stop();
+
+    let start = || host.start_as("second", &["--listen", &host.address]);
+    let agent = start();
+    agent.call("GET", "/v1/shared/flag", b"").is_problem(503, "not-ready", "tidings status");
+    let status = agent.status_with("with a drain");
+    assert_eq!(status.matches(host.directory().to_str().unwrap()).count(), 2, "{status}");
+    agent.follow(&status, "--restore", &[]);
+    agent.stop();
+
+    let agent = start().opened();
     assert_eq!((agent.shared(), &values(&agent)["mode"]), (json!({"flag": "on"}), &json!("maintenance")));
     eventually("a good status", || (agent.run(&["status"]).code == Some(0)).then_some(()));
+    assert!(host.directory().join("keys.sqlite").exists());
+}
+
+#[test]
+fn new_agent_neither_takes_nor_reports_the_directory_of_a_stopped_one() {
+    let host = Host::new("web-1");
+    let seed = ["--seed", &host.address];
+    let first = host.start(&[]).opened();
+    for (name, is_killed) in [("web-2", false), ("web-3", true), ("web-4", false)] {
+        let agent = host.start_as(name, &seed).opened();
+        assert_eq!((agent.set_aside(), &values(&agent)["role"]), (vec![], &Value::Null));
+        assert!(problems(&agent).iter().all(|it| !it["advice"].as_str().unwrap().contains("recover")));
+
+        agent.set("role", name);
+        agent.share(&format!("{name}?copies=1&timeout_s=60"), "x");
+        agent.run(&["drain"]).done();
+        if is_killed { drop(agent) } else { agent.stop() }
+    }
+
+    // Their runs have overlapped, so the first agent's later writes are not those of a successor.
+    let (address, second) = (own_address(), host.start_as("web-2", &seed).opened());
+    assert_eq!(values(&second)["role"], "web-2");
+    second.stop();
+    first.share("later", "x");
+    first.stop();
+    assert_eq!(host.start_as("web-2", &["--listen", &address]).opened().set_aside(), [""; 0]);
+}
+
+#[test]
+#[cfg(feature = "key")]
+fn directory_of_another_cluster_is_ignored() {
+    let (host, keys) = (Host::new("one"), tempfile::tempdir().unwrap());
+    let start = |name: &str| {
+        let key = format!("{}/{name}", keys.path().display());
+        assert_eq!(crate::support::run(&["keygen", &key]).0, Some(0));
+        let seed = Agent::sharing("seed", &["--key-file", &key]);
+        (host.start_as(name, &["--key-file", &key, "--seed", field(&seed.ready, "address")]).opened(), seed)
+    };
+    let (agent, _seed) = start("one");
+    agent.set("role", "web");
+    agent.share("flag", "on");
+    agent.stop();
+
+    let (agent, _seed) = start("two");
+    assert_eq!((agent.shared(), agent.set_aside()), (json!({}), vec![]));
+}
+
+#[test]
+fn directory_without_keys_of_its_own_goes_after_a_week() {
+    let host = Host::new("unused");
+    let directory = |name: &str| host.directory().with_file_name(format!("name={name}"));
+    let peer = Agent::sharing("peer", &[]);
+    peer.share("flag", "on");
+    let seed = ["--seed", field(&peer.ready, "address")];
+
+    let names = ["empty", "recent", "keys", "backup", "running"];
+    let [empty, recent, keys, backup, _running] = names.map(|name| host.start_as(name, &seed).opened());
+    keys.set("role", "web");
+    [empty, keys, backup, recent].into_iter().for_each(Agent::stop);
+    fs::write(directory("backup").join("keys.bak"), "").unwrap();
+    let lone = host.start_as("lone", &[]);
+    lone.run(&["recover", "--discard"]).done();
+    let lone = lone.opened();
+    lone.share("only-here", "x");
+    lone.stop();
+    for name in ["empty", "keys", "backup", "running", "lone"] {
+        age(&directory(name), 8);
+    }
+    age(&directory("recent"), 6);
+
+    drop(host.start_as("new", &seed));
+    let kept = ["empty", "recent", "keys", "backup", "running", "lone"].map(|name| directory(name).exists());
+    assert_eq!(kept, [false, true, true, true, true, true]);
 }
 
 #[test]
@@ -256,7 +391,7 @@ fn backup_under_another_name_does_not_join_its_original() {
     for (file, words) in [("members", "127.0.0.1"), ("history.sqlite", "original"), ("services.json", "orders")] {
         host.waits_for_file(file, words);
     }
-    stop(original);
+    original.stop();
 
     // The last is the same node, which has only lost its keys.
     for (name, has_keys) in [("drill", true), ("drill", false), ("original", false)] {
@@ -278,7 +413,7 @@ fn backup_under_another_name_does_not_join_its_original() {
             thread::sleep(Duration::from_millis(500));
             peer.call("GET", "/v1/nodes/drill/keys", b"").is_problem(404, "unknown-node", "drill");
             assert_eq!(drill.get("/v1/services")["services"], json!([]));
-            stop(drill);
+            drill.stop();
         }
     }
 }

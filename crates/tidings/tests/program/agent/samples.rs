@@ -108,3 +108,19 @@ fn sample_of_a_default_directory_is_found_with_its_token() {
     has_everything(&agent, "three", [4_953_167_844_964, 4_953_167_845_162]);
     assert_eq!(with_input(command(&["get", "zone", "--api", &http], &env), b"").done(), "north\n");
 }
+
+#[test]
+fn sample_with_keys_set_aside_and_an_unread_message_loads_completely() {
+    let directory = Directory::from_sample("1-set-aside");
+    let agent = directory.sharing(&[]);
+    assert_eq!((&values(&agent)["role"], agent.shared()), (&json!("web"), json!({"limit": "7"})));
+    assert_eq!(agent.set_aside(), ["own service.orders=10.0.0.1:80", "shared flag=staging"]);
+    assert!(crate::support::Running::start(&["listen", "--api", &agent.http()]).next_line().contains("rotate logs"));
+    drop(agent);
+
+    // The record has the former host, which is all that tells this start from the last.
+    let directory = Directory::from_sample("1-set-aside");
+    if cfg!(target_os = "linux") {
+        directory.agent(&["--listen", "127.0.0.2:0"]).process.logs("drops its members and services");
+    }
+}

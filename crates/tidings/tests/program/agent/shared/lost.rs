@@ -7,20 +7,12 @@ use rustix::process::Signal;
 use serde_json::json;
 use tidings_services::internal::now_ms;
 
-use super::restarts::{join, leave};
+use super::restarts::join;
 use crate::agent::Agent;
 use crate::agent::data_dir::Directory;
 use crate::support::{cluster_id, eventually, field, run};
 
 impl Agent {
-    /// Waits until `tidings status` prints `words`, and returns all that it has printed.
-    fn status_with(&self, words: &str) -> String {
-        eventually(words, || {
-            let (code, out, _) = run(&["status", "--api", &self.http()]);
-            (code == Some(6) && out.contains(words)).then_some(out)
-        })
-    }
-
     #[track_caller]
     fn assert_refuses_shared_keys(&self) {
         let requests = ["GET /v1/shared/flag", "GET /v1/shared?stale", "PUT /v1/shared/flag", "GET /readyz"];
@@ -28,16 +20,6 @@ impl Agent {
             self.call(method, path, b"").is_problem(503, "not-ready", "tidings status");
         }
     }
-}
-
-/// Runs the command of `status` that ends in `ending`, as printed, with `more` words. Returns its output.
-#[track_caller]
-fn follow(status: &str, ending: &str, more: &[&str]) -> String {
-    let mut commands = status.lines().filter_map(|line| line.trim().strip_prefix("tidings shared "));
-    let command = commands.find(|command| command.ends_with(ending)).unwrap_or_else(|| panic!("{status}"));
-    let (code, out, err) = run(&[&["shared"], &command.split(' ').collect::<Vec<_>>()[..], more].concat());
-    assert_eq!(code, Some(0), "{command}: {err}");
-    out
 }
 
 fn with_flag() -> Directory {
@@ -74,15 +56,15 @@ fn unreadable_only_copy_is_refused_until_the_operator_accepts_the_loss() {
         // A restart must not end the problem.
         let first = directory.agent(&["--shared"]);
         first.assert_refuses_shared_keys();
-        leave(first);
+        first.stop();
         let agent = directory.agent(&["--shared"]);
         let status = agent.status_with("shared.sqlite");
         assert!(status.contains("critical"), "{status}");
-        let (code, _, err) = run(&["shared", "recover", "--restore", "--api", &agent.http()]);
+        let (code, _, err) = run(&["recover", "--restore", "--api", &agent.http()]);
         assert!(code == Some(1) && err.contains("backup"), "{err}");
         agent.assert_refuses_shared_keys();
 
-        follow(&status, "--discard", &[]);
+        agent.follow(&status, "--discard", &[]);
         let agent = agent.opened();
         agent.share("new", "1");
         assert_eq!((agent.notice("shared-lost"), agent.notice("data-dir-failing")), (None, None));
@@ -116,12 +98,12 @@ fn healthy_peer_replaces_an_unreadable_copy() {
         let directory = Directory::new();
         let agent = join(&directory, &peer, &["--shared"]);
         agent.share("flag", "on");
-        leave(agent);
+        agent.stop();
         spoil(&directory);
 
         let agent = join(&directory, &peer, &["--shared"]);
         assert_eq!((agent.shared(), agent.notice("shared-lost")), (json!({"flag": "on"}), None));
-        leave(agent);
+        agent.stop();
     }
 }
 
@@ -133,15 +115,15 @@ fn keys_of_a_former_cluster_id_are_carried_over_or_dropped() {
         let agent = directory.sharing(&["--cluster-id", &former]);
         agent.share("flag", "on");
         assert_eq!(run(&["drain", "--api", &agent.http()]).0, Some(0));
-        leave(agent);
+        agent.stop();
 
-        leave(directory.agent(&["--shared", "--cluster-id", &present]));
+        directory.agent(&["--shared", "--cluster-id", &present]).stop();
         let agent = directory.agent(&["--shared", "--cluster-id", &present]);
         agent.assert_refuses_shared_keys();
         assert_eq!(agent.call("GET", "/v1/keys/mode", b"").status, 200, "the drain stands");
         let status = agent.status_with(&former);
 
-        follow(&status, choice, &[]);
+        agent.follow(&status, choice, &[]);
         assert_eq!(agent.opened().shared(), expected);
         let agent = directory.sharing(&["--cluster-id", &present]);
         assert_eq!((agent.shared(), agent.notice("shared-set-aside")), (expected, None));
@@ -159,7 +141,7 @@ fn keys_that_one_agent_has_carried_over_end_the_problem_at_the_others() {
     two.waits_for("one", "live");
     two.assert_refuses_shared_keys();
 
-    follow(&one.status_with("--restore"), "--restore", &[]);
+    one.follow(&one.status_with("--restore"), "--restore", &[]);
     let two = two.opened();
     assert_eq!(two.shared(), json!({"flag": "on"}));
     eventually("the end of the notice", || two.notice("shared-set-aside").is_none().then_some(()));
@@ -189,7 +171,7 @@ fn host_with_old_data_revives_nothing_and_its_own_value_can_be_restored() {
     let agent = old.sharing(&[]);
     agent.share("admins/eve", "yes");
     agent.share("only-here", "kept");
-    leave(agent);
+    agent.stop();
     fs::copy(old.map_file(), current.map_file()).unwrap();
     store_flood(&current);
     let peer = Agent::sharing("peer", &["--data-dir", current.path()]);
@@ -203,16 +185,16 @@ fn host_with_old_data_revives_nothing_and_its_own_value_can_be_restored() {
     let returned = join(&old, &peer, &["--shared"]);
     let status = returned.status_with("set aside");
     let listing = format!("recover --api={}", status.split("--api=").nth(1).unwrap().lines().next().unwrap());
-    let listed = follow(&status, &listing, &[]);
+    let listed = returned.follow(&status, &listing, &[]);
     assert!(listed.contains("admins/eve") && listed.contains("only-here") && !listed.contains("flag"), "{listed}");
-    let (code, _, err) = run(&["shared", "recover", "--restore", "only-here", "typo", "--api", &returned.http()]);
+    let (code, _, err) = run(&["recover", "--restore", "only-here", "typo", "--api", &returned.http()]);
     assert!(code == Some(1) && err.contains("\"typo\""), "{err}");
 
-    follow(&status, &listing, &["--restore", "only-here"]);
-    follow(&status, "--discard", &[]);
+    returned.follow(&status, &listing, &["--restore", "only-here"]);
+    returned.follow(&status, "--discard", &[]);
     eventually("the restored value", || (peer.shared()["only-here"] == "kept").then_some(()));
     assert_eq!(peer.shared(), json!({"flag": "on", "only-here": "kept"}));
-    assert_eq!(returned.get("/v1/shared-recovery"), json!({"unreadable": null, "values": []}));
+    assert_eq!(returned.get("/v1/recovery"), json!({"unreadable": null, "values": []}));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of stored shared keys that meet another cluster, or none, and of what the operator is told.
 #![cfg(feature = "data-dir")]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
@@ -11,11 +12,6 @@ use serde_json::json;
 use crate::agent::Agent;
 use crate::agent::data_dir::Directory;
 use crate::support::{Running, eventually, field, run};
-
-pub(super) fn leave(mut agent: Agent) {
-    agent.process.signal(Signal::TERM);
-    agent.process.wait();
-}
 
 pub(super) fn join(directory: &Directory, seed: &Agent, more: &[&str]) -> Agent {
     directory.agent(&[&["--seed", field(&seed.ready, "address")], more].concat()).opened()
@@ -28,7 +24,7 @@ fn used_in_staging() -> Directory {
     let agent = join(&directory, &staging, &["--shared"]);
     agent.share("flag", "staging");
     agent.unshare("limit");
-    leave(agent);
+    agent.stop();
     directory
 }
 
@@ -40,83 +36,42 @@ fn moved_host_sets_its_keys_aside_until_the_operator_merges_them() {
     let directory = used_in_staging();
 
     // After this run, the seeds are no longer new.
-    leave(join(&directory, &production, &[]));
+    join(&directory, &production, &[]).stop();
     for _ in 0..2 {
         let moved = join(&directory, &production, &["--shared"]);
         assert_eq!(moved.shared(), json!({"flag": "production", "limit": "7"}));
-        assert!(eventually("the notice", || moved.notice("shared-foreign")).contains("shared.sqlite.foreign-1"));
+        assert!(eventually("the notice", || moved.notice("shared-foreign")).contains("another cluster"));
         // The answer shows that the file has been replaced.
         moved.share("limit", "7");
-        leave(moved);
+        moved.stop();
     }
     assert_eq!(production.shared()["flag"], "production");
 
-    let folder = Path::new(directory.path());
-    fs::rename(folder.join("shared.sqlite.foreign-1"), folder.join("shared.sqlite")).unwrap();
     let merged = join(&directory, &production, &["--shared"]);
+    assert_eq!(merged.set_aside(), ["shared flag=staging"]);
+    merged.follow(&merged.status_with("another cluster"), "--restore", &[]);
     eventually("the merge", || (production.shared()["flag"] == "staging").then_some(()));
     assert_eq!(merged.notice("shared-foreign"), None);
 }
 
 /// `tests/data-dirs/README.md` says how the sample was made.
 #[test]
-fn sample_of_a_moved_host_keeps_its_marks() {
+fn sample_of_a_moved_host_lists_the_keys_of_both_its_clusters() {
     let third = Agent::sharing("third", &["--cluster-id", "default-cluster"]);
     third.share("limit", "7");
     let directory = Directory::from_sample("1-moved");
 
-    let moved = join(&directory, &third, &["--shared"]);
-    eventually("the second file", || moved.notice("shared-foreign").filter(|text| text.contains("foreign-2")));
-    assert_eq!(moved.shared(), json!({"limit": "7"}));
-    moved.share("limit", "7");
-    leave(moved);
-
-    let folder = Path::new(directory.path());
-    fs::rename(folder.join("shared.sqlite.foreign-1"), folder.join("shared.sqlite")).unwrap();
-    assert_eq!(join(&directory, &third, &["--shared"]).shared(), json!({"flag": "first", "limit": "7"}));
-}
-
-/// Stops the agent, and returns how often it has warned of keys from before its first peer.
-fn lone_key_warnings(mut agent: Agent) -> usize {
-    agent.process.signal(Signal::TERM);
-    agent.process.wait();
-    agent.process.log().lines().filter(|line| line.contains("WARN") && line.contains("before it had any peer")).count()
-}
-
-#[test]
-fn lone_agent_warns_once_when_its_stored_keys_enter_a_cluster() {
-    let production = Agent::sharing("production", &[]);
-    production.share("flag?stamp=1", "production");
-    let directory = Directory::new();
-    let lone = directory.agent(&["--shared"]).opened();
-    lone.share("flag", "laptop");
-    assert_eq!(lone_key_warnings(lone), 0, "it is still alone");
-
-    for warnings in [1, 0] {
-        // With a seed, it would set the keys aside.
-        let joined = directory.agent(&["--shared"]).opened();
-        assert_eq!(joined.call("POST", "/v1/join", field(&production.ready, "address").as_bytes()).status, 200);
-        eventually("the merge", || (production.shared()["flag"] == "laptop").then_some(()));
-        assert_eq!(lone_key_warnings(joined), warnings);
+    for _ in 0..2 {
+        let moved = join(&directory, &third, &["--shared"]);
+        moved.share("limit", "7");
+        assert_eq!(
+            BTreeSet::from_iter(moved.set_aside()),
+            ["shared flag=first", "shared flag=second", "shared other=x"].map(String::from).into()
+        );
+        assert_eq!(moved.shared(), json!({"limit": "7"}));
+        moved.stop();
     }
-}
-
-#[test]
-fn lone_agent_that_joins_without_a_restart_warns_only_if_it_brings_keys() {
-    for brings_keys in [true, false] {
-        let production = Agent::sharing("production", &[]);
-        production.share("limit", "7");
-        let directory = Directory::new();
-        let lone = directory.agent(&["--shared"]).opened();
-        if brings_keys {
-            lone.unshare("flag");
-        }
-
-        assert_eq!(lone.call("POST", "/v1/join", field(&production.ready, "address").as_bytes()).status, 200);
-        eventually("the cluster's key", || (lone.shared()["limit"] == "7").then_some(()));
-        lone.share("other", "1");
-        assert_eq!(lone_key_warnings(lone), usize::from(brings_keys));
-    }
+    assert!(!Path::new(directory.path()).join("shared.sqlite.foreign-1").exists());
 }
 
 #[test]
@@ -126,7 +81,7 @@ fn cluster_with_new_seeds_keeps_its_keys() {
     let directory = used_in_staging();
 
     // A run that never opens its map must leave the file alone.
-    leave(directory.agent(&["--shared", "--seed", &silent.local_addr().unwrap().to_string()]));
+    directory.agent(&["--shared", "--seed", &silent.local_addr().unwrap().to_string()]).stop();
     let mut agent = join(&directory, &seed, &["--shared"]);
     assert_eq!((agent.shared(), agent.notice("shared-foreign")), (json!({"flag": "staging"}), None));
 
@@ -200,8 +155,8 @@ fn move_pair_to(seed: &Agent) -> (Agent, (Agent, Directory)) {
     let directory = Directory::new();
     let agent = join(&directory, &fellow, &["--shared"]);
     agent.share("flag", "new");
-    leave(agent);
-    leave(fellow);
+    agent.stop();
+    fellow.stop();
 
     let fellow = Agent::joining("fellow", seed, &["--shared", "--listen", &address]).opened();
     seed.waits_for("fellow", "live");
@@ -240,7 +195,7 @@ fn common_default_does_not_make_two_clusters_one() {
     agent.share("flag", "staging");
     agent.share("limit?stamp=1", "7");
     production.share("limit?stamp=1", "7");
-    leave(agent);
+    agent.stop();
 
     let moved = join(&directory, &production, &["--shared"]);
     assert_eq!(moved.shared(), json!({"limit": "7"}));
@@ -263,8 +218,8 @@ fn reloaded_seed_that_has_answered_is_not_new_at_the_next_start() {
     assert_eq!(agent.call("POST", "/v1/reload?settings=true", b"").status, 200);
     let stored = || fs::read_to_string(Path::new(directory.path()).join("members.seeds")).ok();
     eventually("the stored seed", || stored()?.find("localhost"));
-    leave(agent);
-    leave(seed);
+    agent.stop();
+    seed.stop();
 
     assert_eq!(directory.agent(&flags).opened().shared(), json!({"flag": "on"}));
 }

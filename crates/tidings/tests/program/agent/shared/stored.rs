@@ -14,11 +14,11 @@ use crate::agent::data_dir::{Directory, FULL};
 use crate::support::{DEADLINE, cluster_id, eventually, field, http_client};
 
 impl Directory {
-    pub(super) fn sharing(&self, more: &[&str]) -> Agent {
+    pub(in crate::agent) fn sharing(&self, more: &[&str]) -> Agent {
         self.agent(&[&["--shared"], more].concat()).opened()
     }
 
-    pub(super) fn map_file(&self) -> PathBuf {
+    pub(in crate::agent) fn map_file(&self) -> PathBuf {
         self.store().with_file_name("shared.sqlite")
     }
 
@@ -145,7 +145,7 @@ fn damaged_file_keeps_its_intact_rows_and_does_not_stop_the_start() {
     for (damaged, mut expected) in [(&other_value[..], json!({"spared": "x"})), (b"not a database", json!({}))] {
         fs::write(directory.map_file(), damaged).unwrap();
         let agent = directory.agent(&["--shared"]);
-        assert_eq!(agent.call("POST", "/v1/shared-recovery", br#"{"action": "discard"}"#).status, 200);
+        assert_eq!(agent.call("POST", "/v1/recovery", br#"{"action": "discard"}"#).status, 200);
         let agent = agent.opened();
         assert_eq!(agent.shared(), expected);
         assert_eq!(agent.metric("tidings_data_dir_failures_total"), 1.0);

@@ -7,7 +7,6 @@ mod membership;
 #[path = "../../tidings-core/tests/net/mod.rs"]
 mod net;
 mod regressions;
-mod released;
 mod replication;
 mod runtime;
 mod simulator;

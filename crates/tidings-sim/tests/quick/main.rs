@@ -6,6 +6,8 @@ mod defaults;
 #[cfg(feature = "cli")]
 mod limits;
 mod reading;
+#[cfg(feature = "cli")]
+mod released;
 mod stopping;
 
 use std::time::Duration;

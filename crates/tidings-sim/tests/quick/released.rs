@@ -105,7 +105,7 @@ fn recording_of_a_later_format_is_refused() {
 
 #[test]
 fn recording_of_format_12_shows_its_members_and_key_values() {
-    let recording = include_bytes!("../../suites/released/tests/recordings/12/with_datagrams_from_later_on.tidings");
+    let recording = include_bytes!("../../../suites/released/tests/recordings/12/with_datagrams_from_later_on.tidings");
     let members = record::summary(recording).expect("a summary").members;
     assert!(members.len() > 1 && members.values().any(|member| !member.keys.is_empty()));
 

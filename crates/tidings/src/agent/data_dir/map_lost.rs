@@ -151,7 +151,7 @@ mod tests {
     fn value_that_lost_to_a_later_one_is_restored_only_by_its_name() {
         for reason in [Reason::WrittenAlone, Reason::OtherCluster { batch: 1 }] {
             let file = with_aside(&reason, Some("mine"), 3);
-            assert_eq!(Vec::from_iter(file.list().into_iter().map(|it| it.reason)), [reason.clone()]);
+            assert!(file.list().iter().map(|it| &it.reason).eq([&reason]));
             assert_eq!(file.to_restore(None).1, []);
             assert_eq!(
                 file.to_restore(Some(&["k".to_owned()].into())).1,

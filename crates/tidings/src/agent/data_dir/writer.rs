@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
-use std::{fs, io, mem, thread};
+use std::{fs, io, iter, mem, thread};
 
 use rusqlite::{Connection, TransactionBehavior};
 use tracing::warn;
@@ -23,6 +23,9 @@ use super::lock::Lock;
 pub(super) const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest pause that a slow disk gets.
 pub(super) const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// After a commit for this many requests, the next waits for their callers, but no longer than that commit took.
+const MIN_CROWD: usize = 4;
+const MAX_GATHERING: Duration = Duration::from_millis(50);
 /// Appended to the name of a damaged file's copy.
 pub(super) const DAMAGED: &str = ".damaged";
 /// Appended, with a number, to the name of a file that somebody else has put there.
@@ -229,6 +232,9 @@ pub(super) fn spawn<S: Store>(name: &str, mut store: S) -> io::Result<Sender<S::
     let (queue, requests) = mpsc::channel();
     thread::Builder::new().name(name.to_owned()).spawn(move || {
         let mut due = Instant::now();
+        // How many callers the last commit has answered or kept waiting, and until when the former may be back.
+        let (mut callers, mut back_by): (usize, _) = (0, due);
+        let mut batch = Vec::new();
         loop {
             let began = Instant::now();
             if due <= began {
@@ -236,11 +242,24 @@ pub(super) fn spawn<S: Store>(name: &str, mut store: S) -> io::Result<Sender<S::
                 // Leave a slow disk to the requests for half of the time.
                 due = Instant::now() + pause.max(began.elapsed().min(MAX_PAUSE));
             }
-            match requests.recv_timeout(due.saturating_duration_since(Instant::now())) {
-                Ok(first) => store.serve([first].into_iter().chain(requests.try_iter()).collect()),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
+            if batch.is_empty() {
+                match requests.recv_timeout(due.saturating_duration_since(Instant::now())) {
+                    Ok(first) => batch.push(first),
+                    Err(RecvTimeoutError::Timeout) => continue,
+                    Err(RecvTimeoutError::Disconnected) => return,
+                }
             }
+            // Without this wait, busy callers form two groups that take turns, and each write waits for two commits.
+            if callers >= MIN_CROWD {
+                let next = || requests.recv_timeout(back_by.saturating_duration_since(Instant::now())).ok();
+                batch.extend(iter::from_fn(next).take(callers.saturating_sub(batch.len())));
+            }
+
+            batch.extend(requests.try_iter());
+            let (began, answered) = (Instant::now(), batch.len());
+            store.serve(batch);
+            batch = requests.try_iter().collect();
+            (callers, back_by) = (answered + batch.len(), Instant::now() + began.elapsed().min(MAX_GATHERING));
         }
     })?;
     Ok(queue)

@@ -1,6 +1,8 @@
 //! Tests of files that are replaced or removed while the agent runs, and of a disk that fails or is slow.
 #![cfg(feature = "data-dir")]
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -231,14 +233,18 @@ fn strace_error_at_each_write_and_fsync_leaves_the_last_confirmed_state() {
 fn strace_slow_disk_serves_32_callers_ten_times_as_fast_as_one() {
     let directory = Directory::new();
     let (agent, _trace) = directory.with_fault("fsync", "delay_exit=5000");
-    let api = agent.api();
+    let http = agent.http();
     let writes_in_3_s = |callers: usize, kind: &str, keys: usize| {
         let (count, end) = (AtomicU32::new(0), Instant::now() + Duration::from_secs(3));
         let call = |caller: usize| {
-            let (client, url) = (http_client(), format!("{api}/v1/{kind}/k{}", caller % keys));
+            // An unoptimised HTTP client would take more processor time than the agent.
+            let mut stream = TcpStream::connect(&http).unwrap();
+            let head = format!("PUT /v1/{kind}/k{} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 12", caller % keys);
             for turn in (0..).take_while(|_| Instant::now() < end) {
-                let mut answer = client.put(&url).send(format!("{callers} {caller} {turn}")).unwrap();
-                assert_eq!(answer.status(), 200, "{:?}", answer.body_mut().read_to_string());
+                stream.write_all(format!("{head}\r\n\r\n{callers:02}{caller:02}{turn:08}").as_bytes()).unwrap();
+                let mut answer = [0; 1_024];
+                let length = stream.read(&mut answer).unwrap();
+                assert!(answer.starts_with(b"HTTP/1.1 200"), "{}", answer[..length].escape_ascii());
                 count.fetch_add(1, Ordering::Relaxed);
             }
         };

@@ -103,8 +103,11 @@ fn sample_of_a_default_directory_is_found_with_its_token() {
     let env = [("HOME", home.path().to_str().unwrap()), (STATE_DIRECTORY, "")];
     let flags = [&FLAGS[..], &SEED, &["--cluster-id", "shop", "--http", &http]].concat();
     let mut agent = Agent::start_with("Web-1", &flags, &env);
-    assert_eq!(agent.call("GET", "/v1/keys", b"").status, 401);
+    // Each start replaces the token.
     agent.token = Some(token.trim().to_owned());
+    assert_eq!(agent.call("GET", "/v1/keys", b"").status, 401);
+    let file = state.join(format!("{}.token", http.replace(':', "-")));
+    agent.token = Some(fs::read_to_string(file).unwrap().trim().to_owned());
     has_everything(&agent, "three", [4_953_167_844_964, 4_953_167_845_162]);
     assert_eq!(with_input(command(&["get", "zone", "--api", &http], &env), b"").done(), "north\n");
 }

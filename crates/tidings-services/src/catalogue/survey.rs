@@ -1,7 +1,8 @@
 //! The state of every instance of every service, for people and for metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use tidings_driver::internal::lacking_first_keys;
 use tidings_driver::{Liveness, Member, Snapshot};
 
 use super::Catalogue;
@@ -89,6 +90,18 @@ pub struct InstanceHealth {
 }
 
 impl InstanceHealth {
+    fn held(instance: &Instance, snapshot: &Snapshot) -> InstanceHealth {
+        InstanceHealth {
+            member: instance.member.clone(),
+            id: instance.id.clone(),
+            state: State::Held,
+            address: Some(instance.address.to_string()),
+            why: Some(why_held(snapshot.member(&instance.member)).to_owned()),
+            is_drained: false,
+            is_unregistered: false,
+        }
+    }
+
     fn new(member: &Member, id: &str, offer: &Claim<'_>) -> InstanceHealth {
         let still_drained;
         let (address, why) = match offer {
@@ -124,6 +137,14 @@ pub struct ServiceHealth {
 }
 
 impl ServiceHealth {
+    fn sorted(name: String, mut instances: Vec<InstanceHealth>) -> ServiceHealth {
+        // The sort is stable, so an instance that is held keeps that state.
+        instances.sort_by(|one, other| (&one.member, &one.id).cmp(&(&other.member, &other.id)));
+        instances.dedup_by(|one, other| one.member == other.member && one.id == other.id);
+        instances.sort_by_key(|instance| instance.state);
+        ServiceHealth { name, instances }
+    }
+
     /// Counts the instances in one state.
     pub fn count(&self, state: State) -> usize {
         self.instances.iter().filter(|instance| instance.state == state).count()
@@ -142,26 +163,49 @@ impl ServiceHealth {
 
 /// Reads all members, and returns their services in order of name: all, or `only` the one with this name in lower case.
 pub fn survey(catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
-    survey_of(&catalogue.cluster().snapshot(), catalogue, only)
+    let snapshot = catalogue.cluster().snapshot();
+    let mut services = survey_of(&snapshot, catalogue, only);
+    if !catalogue.shared.hold.is_zero() {
+        anticipate_holds(&mut services, &snapshot, catalogue, only);
+    }
+    services
+}
+
+/// A service's group begins to hold its instances a moment after their members have ended or restarted. Until then it
+/// still lists them, so the service must not seem to have none: `tidings follow` would pass that on to a proxy.
+fn anticipate_holds(services: &mut Vec<ServiceHealth>, snapshot: &Snapshot, catalogue: &Catalogue, only: Option<&str>) {
+    let served = services.iter().filter(|service| service.count(State::Serving) + service.count(State::Held) > 0);
+    let served = BTreeSet::from_iter(served.map(|service| &*service.name));
+    let mut lists = catalogue.lists(|name| only.is_none_or(|only| only == name) && !served.contains(name));
+    lists.retain(|_, listed| !listed.is_empty());
+    let restarted = if lists.is_empty() { return } else { lacking_first_keys(catalogue.cluster()) };
+
+    for (name, listed) in lists {
+        let position = services.binary_search_by(|service| service.name.cmp(&name));
+        let mut instances = position.map_or_else(|_| Vec::new(), |position| services.remove(position).instances);
+        for instance in listed.iter() {
+            let known = instances.iter().position(|it| it.member == instance.member && it.id == instance.id);
+            let held = InstanceHealth::held(instance, snapshot);
+            match known.map(|known| &mut instances[known]) {
+                Some(it) if matches!(it.state, State::Dead | State::Left) && it.address.is_some() && !it.is_drained => {
+                    *it = held;
+                }
+                None if restarted.contains(&instance.member) => instances.push(held),
+                _ => {}
+            }
+        }
+        if !instances.is_empty() {
+            services.insert(position.unwrap_or_else(|position| position), ServiceHealth::sorted(name, instances));
+        }
+    }
 }
 
 pub(crate) fn survey_of(snapshot: &Snapshot, catalogue: &Catalogue, only: Option<&str>) -> Vec<ServiceHealth> {
     let mut services = BTreeMap::<String, Vec<InstanceHealth>>::new();
 
     for (name, instances) in catalogue.lists(|name| only.is_none_or(|only| only == name)) {
-        for Instance { member, id, address, .. } in instances.iter().filter(|instance| instance.is_held).cloned() {
-            let address = Some(address.to_string());
-            let why = Some(why_held(snapshot.member(&member)).to_owned());
-            let held = InstanceHealth {
-                member,
-                id,
-                state: State::Held,
-                address,
-                why,
-                is_drained: false,
-                is_unregistered: false,
-            };
-            services.entry(name.clone()).or_default().push(held);
+        for instance in instances.iter().filter(|instance| instance.is_held) {
+            services.entry(name.clone()).or_default().push(InstanceHealth::held(instance, snapshot));
         }
     }
     for member in &snapshot.members {
@@ -170,15 +214,7 @@ pub(crate) fn survey_of(snapshot: &Snapshot, catalogue: &Catalogue, only: Option
         }
     }
 
-    let mut sorted = Vec::new();
-    for (name, mut instances) in services {
-        // The sort is stable, so an instance that is held keeps that state.
-        instances.sort_by(|one, other| (&one.member, &one.id).cmp(&(&other.member, &other.id)));
-        instances.dedup_by(|one, other| one.member == other.member && one.id == other.id);
-        instances.sort_by_key(|instance| instance.state);
-        sorted.push(ServiceHealth { name, instances });
-    }
-    sorted
+    services.into_iter().map(|(name, instances)| ServiceHealth::sorted(name, instances)).collect()
 }
 
 fn why_held(member: Option<&Member>) -> &'static str {

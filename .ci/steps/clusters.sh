@@ -25,6 +25,7 @@ step_upgrade-all() {
     optimised tidings-released shared-keys --program "$target/simulation/tidings"
     run cargo build --locked "${workspace[@]}" --examples
     run cargo test --locked "${workspace[@]}" --test mio -- --ignored
+    run cargo test --locked "${workspace[@]}" --test program -- --ignored released::
 }
 
 # Some cycles of load and faults, after each of which the agents give back what they took. The cluster is small, to leave the

@@ -44,12 +44,12 @@ step_matrix() {
     (
         ulimit -Sn 4096 || fail "the step matrix needs 4,096 open files; raise 'ulimit -Hn'"
         # They wait most of the time.
-        run "${tests[@]}" --test 'on_*' --test mixed --test slow_tasks --test program -- --test-threads 8
+        run "${tests[@]}" --test 'on_*' --test exit --test mixed --test slow_tasks --test program -- --test-threads 8
 
         # These assert "never" or "within", or flood an agent.
         run "${tests[@]}" --test busy --test mio -- --test-threads 1
         run "${tests[@]}" --test program -- --test-threads 1 --ignored --skip hundred_kills --skip agent::renewal \
-            --skip agent::one_host --skip agent::disk::strace
+            --skip agent::one_host --skip agent::disk::strace --skip released::
     )
 }
 

@@ -504,13 +504,24 @@ impl<R> Cluster<R> {
     /// `shutdown_timeout`, and goes on if you drop the future. The port is free when this returns. Further calls wait
     /// for the same shutdown.
     ///
+    /// A call inside a hook does not wait for the hooks. If the node's runtime hangs, the node stops as in a crash, a
+    /// tenth of a second after the timeout.
+    ///
     /// It does not wait for subscriptions. Their remaining events can still be read, after which the streams end. If
     /// a task of yours reads them, wait for that task to finish.
     pub async fn shutdown(&self) -> ShutdownReport {
         let shared = self.shared();
-        shared.lifecycle.closing.raise();
-        shared.lifecycle.stopped.wait().await;
-        shared.lifecycle.report.get().copied().unwrap_or_default()
+        let lifecycle = &shared.lifecycle;
+        lifecycle.closing.raise();
+
+        let end = if shared.hook_watch.is_inside() { &lifecycle.awaits_hooks } else { &lifecycle.stopped };
+        if shared.unless_hung(shared.clock.after(shared.timeouts.shutdown), end.wait()).await.is_none() {
+            // A task that has been stalled still completes the recording.
+            shared.by(shared.clock.after(shared.time_for_recording()), end.wait()).await;
+            self.handle.port.free();
+            shared.mark_stopped();
+        }
+        lifecycle.report()
     }
 
     /// Returns whether the node is running. `false` as soon as a shutdown begins.

@@ -25,7 +25,7 @@ use crate::network::stream::{Established, Stream};
 pub enum Encryption {
     /// No encryption: anyone who can read the traffic sees all key-values, and anyone who can dial a member can join.
     None,
-    /// The encryption key.
+    /// The encryption key, or [that of the node's user](crate::Builder::allow_plaintext).
     Key,
     /// TLS, or a [network with certificates](crate::network::Network::has_certificates).
     Tls,
@@ -170,15 +170,15 @@ impl Protection {
         }
     }
 
-    /// Returns the key-value that publishes the node's key ids, if it has an encryption key.
+    /// Returns the key-value that publishes the node's key ids, if it was given an encryption key.
     pub(crate) fn published(&self) -> Option<(String, String)> {
-        self.key().map(Keyring::published)
+        self.given_key().map(Keyring::published)
     }
 
     /// Returns the key of that key-value. Users cannot change it, since peers check a key rotation against it.
     pub(crate) fn reserved_key(&self) -> Option<&'static str> {
         #[cfg(feature = "key")]
-        if self.key().is_some() {
+        if self.given_key().is_some() {
             return Some(tidings_core::Keys::PUBLISHED_AS);
         }
         None
@@ -188,6 +188,19 @@ impl Protection {
         match self {
             Protection::Tls(tls) => Some(tls),
             _ => None,
+        }
+    }
+
+    /// Like [`key`](Protection::key), but leaves out the user's key, which is neither published nor changed.
+    pub(crate) fn given_key(&self) -> Option<&Keyring> {
+        self.key().filter(|keys| keys.advice().is_none())
+    }
+
+    /// Describes `failure`. If it concerns the user's key, the text ends with the ways out.
+    pub(crate) fn explain(&self, failure: &Failure) -> String {
+        match self.key().and_then(Keyring::advice).filter(|_| failure.concerns_key()) {
+            Some(advice) => format!("{failure}. {advice}"),
+            None => failure.to_string(),
         }
     }
 

@@ -1,13 +1,25 @@
 //! Reads text files in the encodings that editors save, and replaces files atomically.
 
+use std::env;
 use std::fs::{self, File, OpenOptions};
 use std::io::{Error, ErrorKind, Read, Result, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use encoding_rs::UTF_8;
 
 /// Without this limit, the path of a disk image or of `/dev/zero` would fill the memory.
 const MAX_FILE_BYTES: u64 = 16 << 20;
+
+/// Returns `$XDG_STATE_HOME/tidings`, by default `~/.local/state/tidings`, on every system. It may not exist yet.
+///
+/// # Errors
+///
+/// Returns an error if the user has neither that variable nor a home.
+pub fn state_dir() -> Result<PathBuf> {
+    let named = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    let base = named.or_else(|| Some(env::home_dir()?.join(".local/state")));
+    Ok(base.ok_or_else(|| Error::other("this user has no home directory"))?.join("tidings"))
+}
 
 /// Reads a text file in UTF-8, or in UTF-16 with a byte order mark.
 ///
@@ -102,7 +114,6 @@ pub fn replace_file(path: &Path, contents: impl AsRef<[u8]>) -> Result<()> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use std::path::PathBuf;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
@@ -114,7 +125,7 @@ pub(crate) mod tests {
         pub(crate) fn new(contents: impl AsRef<[u8]>) -> Saved {
             static COUNT: AtomicUsize = AtomicUsize::new(0);
             let name = format!("tidings-file-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-            let path = std::env::temp_dir().join(name);
+            let path = env::temp_dir().join(name);
             fs::write(&path, contents).unwrap();
             Saved(path)
         }

@@ -99,32 +99,31 @@ async fn run_to_the_end<R: Runtime, F: Future<Output = bool>>(
     if let Some(recording) = &shared.recording {
         recording.end();
         // A stalled process may get here after the deadline. The writer still gets its share.
-        by::<R, _>(deadline.max(R::now() + time_for_recording(shared)), recording.ended()).await;
+        by::<R, _>(deadline.max(R::now() + shared.time_for_recording()), recording.ended()).await;
     }
     // Subscribers can still read buffered events after the bus closes. Wait for the hooks to handle theirs.
     shared.bus.close();
-    by::<R, _>(deadline, or(shared.lifecycle.background.ended(), shared.lifecycle.orphaned.wait())).await;
-    let tasks_unfinished = shared.lifecycle.background.count();
-    let report = ShutdownReport { handed_over, exchanges_cancelled, tasks_unfinished };
-    let report = shared.lifecycle.report.get_or_init(|| report);
+    let lifecycle = &shared.lifecycle;
+    let report = || ShutdownReport { handed_over, exchanges_cancelled, tasks_unfinished: lifecycle.tasks_unfinished() };
+    by::<R, _>(deadline, or(lifecycle.background.ended(), lifecycle.orphaned.wait())).await;
+    lifecycle.set_report(report());
+    lifecycle.awaits_hooks.raise();
+    by::<R, _>(deadline, or(lifecycle.hooks.ended(), lifecycle.orphaned.wait())).await;
+    let report = report();
+    lifecycle.set_report(report);
     info!(cut_off = report.exchanges_cancelled, unfinished = report.tasks_unfinished, "node stopped");
 }
 
 /// Returns how long open exchanges may go on once the node stops. After a successful farewell, peers hold all its
 /// writes, so a silent member's connection is not worth the whole `shutdown_timeout`.
 fn time_for_exchanges(shared: &Shared) -> Duration {
-    let longest = shared.timeouts.shutdown.saturating_sub(time_for_recording(shared));
+    let longest = shared.timeouts.shutdown.saturating_sub(shared.time_for_recording());
     let has_notified_enough =
         shared.lifecycle.farewell.get().is_some_and(|farewell| farewell.notified > 0 && farewell.missing == 0);
     if !has_notified_enough {
         return longest;
     }
     longest.min(shared.read(|node, _| node.config().detection.probe_timeout))
-}
-
-/// Returns the part of `shutdown_timeout` that is reserved for the last write of the recording.
-fn time_for_recording(shared: &Shared) -> Duration {
-    if shared.recording.is_some() { shared.timeouts.shutdown / 5 } else { Duration::ZERO }
 }
 
 /// Regularly writes the recording to its file, forever.
@@ -266,17 +265,7 @@ struct StoppedOnDrop {
 
 impl Drop for StoppedOnDrop {
     fn drop(&mut self) {
-        let StoppedOnDrop { shared, port } = self;
-        port.free();
-        shared.lifecycle.abort();
-        shared.stop_sending();
-        if let Some(recording) = &shared.recording {
-            recording.end();
-        }
-        shared.bus.close();
-        shared.lifecycle.stopped.raise();
-        // Wake the watches, so that they see `stopped` and end.
-        shared.bus.changes.notify(usize::MAX);
-        shared.bus.observers.mark_everyone();
+        self.port.free();
+        self.shared.mark_stopped();
     }
 }

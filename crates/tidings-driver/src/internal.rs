@@ -8,7 +8,7 @@ pub use crate::runtime::host::{begin_connect, resolve, resolve_ipv4};
 pub use crate::runtime::segments::announce_segment_size;
 
 // For tidings-services, whose lookups they make cheaper or let the agent store.
-pub use crate::cluster::internal::{indexed_group, lacking_first_keys};
+pub use crate::cluster::internal::{indexed_group, lacking_first_keys, sleep};
 pub use crate::group::{group_revision, upcoming_holds};
 pub use crate::node::first_keys::TIME_FOR_KEYS;
 pub use crate::runtime::blocking::pooled;
@@ -25,7 +25,7 @@ pub use crate::cluster::internal::{
 };
 #[cfg(feature = "tls-no-provider")]
 pub use crate::encryption::tls::pem::certificates_in;
-pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file};
+pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file, state_dir};
 pub use crate::identity::Identity;
 pub use crate::map::{
     adopt_entries, has_refused_saved, is_map_held, oldest_deletion_age, release_map, restore_map, take_set_aside,
@@ -40,7 +40,7 @@ pub use crate::text::{QUOTES, holds_secret, is_blank, is_secret_path, plain, sho
 
 // For the agent and the Python package.
 pub use crate::builder::plaintext::called_by;
-pub use crate::error::plaintext::Caller;
+pub use crate::error::plaintext::{Caller, OnLoopback};
 
 /// The parts of [`NodeSettings`](crate::NodeSettings).
 #[cfg(feature = "settings")]

@@ -47,7 +47,7 @@ pub trait Network: Send + Sync + 'static {
     /// strangers. If not, no stream may name its peer. The node refuses streams that break these rules.
     ///
     /// Without certificates, the node needs a key, TLS or [`allow_plaintext`](crate::Builder::allow_plaintext), unless
-    /// all its addresses are loopback addresses.
+    /// all its addresses are loopback addresses. It then uses its user's key.
     fn has_certificates(&self) -> bool;
 
     /// Whether nobody outside this process can reach the network, so that its nodes need no key. Default: `false`.

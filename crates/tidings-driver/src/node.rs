@@ -6,6 +6,7 @@ pub(crate) mod bus;
 pub(crate) mod busy;
 pub(crate) mod congestion;
 pub(crate) mod control;
+mod deadlines;
 pub(crate) mod first_keys;
 pub(crate) mod hook_watch;
 pub(crate) mod lifecycle;
@@ -23,13 +24,11 @@ pub(crate) mod seeds;
 pub(crate) mod stale;
 pub(crate) mod unconnected;
 
-use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use event_listener::Event;
-use futures_lite::future::or;
 use litemap::LiteMap;
 use tidings_core::internal::{Credentials, Datagram, NodeIo, Transmit};
 use tidings_core::{
@@ -54,6 +53,7 @@ use crate::node::seeds::{DialResult, Seeds};
 use crate::node::unconnected::Unconnected;
 use crate::notices::Notices;
 use crate::runtime::Sleep;
+use crate::runtime::backstop::Backstop;
 use crate::runtime::clock::Clock;
 use crate::stats::history::{Direction, History};
 use crate::stats::{Counters, DriverStats};
@@ -85,6 +85,7 @@ pub(crate) struct Shared {
     pub(crate) span: Span,
     pub(crate) clock: Clock,
     timer: Timer,
+    backstop: Option<Arc<Backstop>>,
     /// The runtime's [`report_panic`](crate::Runtime::report_panic).
     pub(crate) report_panic: fn(&str),
     pub(crate) counters: Counters,
@@ -193,6 +194,7 @@ impl Shared {
             span,
             clock,
             timer: settings.timer,
+            backstop: settings.backstop,
             report_panic: settings.report_panic,
             counters: Counters::default(),
             history: History::default(),
@@ -437,14 +439,23 @@ impl Shared {
         self.counters.read(self.lifecycle.exchanges.count() as u64, self.protection.handshakes(), dialled, accepted)
     }
 
-    /// Returns the result of `work`, or `None` if `deadline` passes or the node stops first. Unlike
-    /// [`by`](crate::runtime::deadline::by), this works outside the runtime, as the methods of a handle require.
-    pub(crate) async fn by<T>(&self, deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
-        let over = async {
-            or(self.lifecycle.stopped.wait(), (self.timer)(deadline)).await;
-            None
-        };
-        or(async { Some(work.await) }, over).await
+    /// Returns the part of `shutdown_timeout` that is reserved for the last write of the recording.
+    pub(crate) fn time_for_recording(&self) -> Duration {
+        if self.recording.is_some() { self.timeouts.shutdown / 5 } else { Duration::ZERO }
+    }
+
+    /// Stops all that still runs, and tells everybody who waits. The caller frees the port first.
+    pub(crate) fn mark_stopped(&self) {
+        self.lifecycle.abort();
+        self.stop_sending();
+        if let Some(recording) = &self.recording {
+            recording.end();
+        }
+        self.bus.close();
+        self.lifecycle.stopped.raise();
+        // Wake the watches, so that they see `stopped` and end.
+        self.bus.changes.notify(usize::MAX);
+        self.bus.observers.mark_everyone();
     }
 
     /// Locks the core. Poisoning is ignored: the core itself does not panic, so a panic under the lock never leaves one
@@ -461,6 +472,8 @@ pub(crate) struct SharedSettings {
     pub(crate) source: Source,
     pub(crate) seed_port: Option<u16>,
     pub(crate) timer: Timer,
+    /// `None` in virtual time.
+    pub(crate) backstop: Option<Arc<Backstop>>,
     pub(crate) report_panic: fn(&str),
     pub(crate) names: Names,
     pub(crate) timeouts: Timeouts,

@@ -18,8 +18,8 @@ macro_rules! __overview {
 | [`Group`], [`Member`] | the live members that satisfy a condition, with their keys |
 | [`Changes`], [`Subscription`] | streams of member changes, or of all events |
 
-A node stays on loopback until you give it a key with `Builder::key_file`, or certificates with `Builder::tls`. To do without
-both, see `Builder::allow_plaintext`.
+A node stays on loopback, and admits only its user's programs, until you give it a key with `Builder::key_file`, or
+certificates with `Builder::tls`. To do without both, see `Builder::allow_plaintext`.
 
 Most programs need none of the following types, because `Builder` has methods for the usual settings. To change the
 timing, start with its presets `local`, `lan` and `wan`.
@@ -98,7 +98,8 @@ Only `key` is on by default.
         "
 # Start here
 
-Only `start` is required. By default, the node listens on a free loopback port, without seeds or encryption.
+Only `start` is required. By default, the node listens on a free loopback port, without seeds, and admits only its
+user's programs.
 
 | to | call |
 |---|---|
@@ -120,7 +121,7 @@ Only `start` is required. By default, the node listens on a free loopback port, 
 | describe the node | [`key_values`](#method.key_values), [`generation`](#method.generation) |
 | publish your own types (feature `json`) | [`key_value_json`](#method.key_value_json) |
 | choose where it connects | [`seed`](#method.seed), [`resolve_interval`](#method.resolve_interval), [`dial_allowed`](#method.dial_allowed), [`dial_from_listen`](#method.dial_from_listen) |
-| leave loopback without a key or certificates | [`allow_plaintext`](#method.allow_plaintext) |
+| run unencrypted | [`allow_plaintext`](#method.allow_plaintext) |
 | supply an encryption key (feature `key`) | [`keys`](#method.keys), [`allow_world_readable_key`](#method.allow_world_readable_key) |
 | use certificates (feature `tls`) | [`tls`](#method.tls), [`tls_name`](#method.tls_name), [`strict_node_names`](#method.strict_node_names) |
 | share keys that any member may write | [`shared_map`](#method.shared_map), [`restore_shared_map`](#method.restore_shared_map) |

@@ -200,6 +200,7 @@ mod tests {
             seed_port: None,
             local_addr: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),
             timer: Box::new(|_| Box::pin(future::pending())),
+            backstop: None,
             report_panic: |_| {},
             names: Names::new(clock, second, [], 0),
             timeouts,

@@ -1,5 +1,6 @@
 //! The interface between the driver and an async runtime.
 
+pub(crate) mod backstop;
 pub(crate) mod blocking;
 pub(crate) mod clock;
 pub(crate) mod deadline;

@@ -10,7 +10,7 @@ use pythonize::{Depythonizer, depythonize, pythonize};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tidings_tokio::internal::settings::{Field, Row, Value, put};
-use tidings_tokio::internal::{Caller, called_by};
+use tidings_tokio::internal::{Caller, OnLoopback, called_by};
 use tidings_tokio::{Config, NodeSettings};
 
 use crate::error::Error;
@@ -27,6 +27,8 @@ const PYTHON: Caller = Caller {
 };
 
 const AIOCLUSTER: Caller = Caller {
+    // Its peers may be aiocluster's own nodes.
+    on_loopback: OnLoopback::Open,
     key: "TIDINGS_KEY_FILE=cluster.key",
     tls: r#"tls=Tls("node.crt", "node.key", "ca.crt")"#,
     plaintext: "TIDINGS_ALLOW_PLAINTEXT=true",

@@ -263,7 +263,7 @@ async def test_callbacks_may_be_async_and_end_before_leave_returns() -> None:
 @in_loop
 async def test_seeds_and_addresses_accept_common_python_forms() -> None:
     port = free_port()
-    async with Cluster("one", seeds=None, listen=("127.0.0.1", str(port))) as one:
+    async with Cluster("one", seeds=None, listen=("127.0.0.1", str(port)), allow_plaintext=True) as one:
         assert one.seeds() == []
         one.set_seeds(["127.0.0.1"])
         await until(lambda: [seed.state for seed in one.seeds()] == ["this-node"], "the dial of its own port")

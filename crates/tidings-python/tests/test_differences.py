@@ -6,6 +6,7 @@ import importlib
 import ssl
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -73,7 +74,7 @@ async def test_no_key_is_lost_however_many_there_are() -> None:
 
 
 @in_loop
-async def test_hooks_track_membership_after_a_blocked_event_loop() -> None:
+async def test_hooks_catch_up_after_a_blocked_event_loop() -> None:
     ours = Library("tidings.aiocluster")
     first = ours.cluster("first", hook_queue_maxsize=1_000)
     second, third = ours.cluster("second", first), ours.cluster("third", first)
@@ -84,18 +85,12 @@ async def test_hooks_track_membership_after_a_blocked_event_loop() -> None:
         async with third:
             await asyncio.to_thread(done.wait)
 
-    def told() -> int:
-        stats = first.hook_stats()
-        enqueued: int = stats.enqueued
-        return enqueued + int(stats.dropped)
-
     def block(condition: Callable[[], object]) -> None:
         while not condition():
             time.sleep(0.05)
 
     async with first, second:
         await until(lambda: heard.joined == ["second"], "joining")
-        before = told()
         # Block the event loop while a node joins, and until the event buffer overflows.
         second.set("first", "")
         block(lambda: value_at(first, "second", "first") is not None)
@@ -106,13 +101,59 @@ async def test_hooks_track_membership_after_a_blocked_event_loop() -> None:
             second.set(str(key), "")
         block(lambda: value_at(first, "second", "1099") is not None)
         try:
-            # Each event is queued or dropped. The join counts twice: it was dropped, then recovered from a snapshot.
-            await until(lambda: told() - before == 1_103, "the rest")
+            await until(lambda: len(heard.changed) >= 1_101, "the rest")
+            assert sorted(key for _, key, _, _ in heard.changed) == sorted(["first", *map(str, range(1_100))])
             assert heard.joined == ["second", "third"]
             assert first.hook_stats().dropped > 0
         finally:
             done.set()
             thread.join()
+
+
+@in_loop
+async def test_stalled_hook_catches_up() -> None:
+    ours = Library("tidings.aiocluster")
+    first = ours.cluster("first")
+    second, resumed = ours.cluster("second", first), asyncio.Event()
+
+    async def stall(*_: object) -> None:
+        await resumed.wait()
+
+    first.on_key_change(stall)
+    heard = Heard(first)
+    async with first:
+        for key in range(12_000):
+            first.set(str(key), "old")
+        first.set("0", "new")
+        first.delete("1")
+        first.delete("11999")
+        first.self_node_state().set("silent", "")
+        async with second:
+            await until(lambda: len(first.live_nodes()) == 2, "joining")
+            resumed.set()
+            await until(lambda: first.hook_stats().queue_size == 0, "an empty queue")
+            first.set("later", "")
+            await until(lambda: heard.changed[-1][1] == "later", "an event after the stall")
+            assert heard.joined == ["second"]
+
+    expected: list[tuple[str, str | None, str]] = [(str(key), None, "old") for key in range(11_999)]
+    expected += [("0", "old", "new"), ("1", "old", ""), ("later", None, "")]
+    assert Counter(change[1:] for change in heard.changed) == Counter(expected)
+
+
+@in_loop
+async def test_close_inside_a_hook_does_not_wait_for_that_hook() -> None:
+    cluster = Library("tidings.aiocluster").cluster("one", hook_shutdown_timeout=3_600)
+    closed = []
+
+    async def close(*_: object) -> None:
+        await cluster.close()
+        closed.append(True)
+
+    cluster.on_key_change(close)
+    await cluster.start()
+    cluster.set("stop", "now")
+    await until(lambda: closed, "the end of close")
 
 
 @pytest.mark.parametrize(

@@ -1,11 +1,11 @@
-"""Without a key, certificates or `allow_plaintext`, a node stays on loopback."""
+"""Without a key, certificates or `allow_plaintext`, a node stays on loopback, and admits only its own user."""
 
 import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import PATIENCE, Authority, free_port, in_loop, until
+from conftest import PATIENCE, Authority, Program, address_of, free_port, in_loop, until
 from tidings import Cluster, SettingError, Tls, aiocluster, blocking
 
 EVERYWHERE: dict[str, Any] = {"listen": "0.0.0.0:0", "advertise": "127.0.0.1:0"}
@@ -40,6 +40,26 @@ def test_addresses_off_loopback_are_refused(kind: type[Cluster]) -> None:
         with pytest.raises(SettingError, match=r'\n +cluster_id="default-cluster"\n'):
             kind("one", **settings, allow_plaintext=True).check()
     kind("one", seeds=["localhost:7000"]).check()
+
+
+@pytest.mark.parametrize("is_same_user", [True, False])
+def test_only_programs_of_the_same_user_join(is_same_user: bool, program: Program, tmp_path: Path) -> None:
+    with blocking.Cluster("one", key_values={"secret": "mine"}) as one:
+        other = program(f"""
+import os
+from tidings import blocking
+if not {is_same_user}:
+    os.environ["XDG_STATE_HOME"] = {str(tmp_path)!r}
+with blocking.Cluster("two") as two:
+    try:
+        two.join({address_of(one)!r})
+        print(two.wait_for_key("secret", "one", {PATIENCE}))
+    except Exception as error:
+        print(error)
+""")
+        output, _ = other.communicate(timeout=PATIENCE)
+        assert ("mine" in output, one.member("two") is not None) == (is_same_user, is_same_user), output
+        assert is_same_user or ('key_file="cluster.key"' in output and "allow_plaintext=True" in output), output
 
 
 @in_loop

@@ -1,6 +1,7 @@
 //! Links the tests into one program, so that their waits overlap. Only the log tests are a separate program.
 
 mod arguments;
+mod bounds;
 mod changes;
 mod conformance;
 mod groups;
@@ -15,3 +16,4 @@ mod replication;
 mod runtime;
 mod services_page;
 mod testing_page;
+mod user_key;

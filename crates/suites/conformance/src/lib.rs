@@ -55,9 +55,13 @@ fn own_address() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
 
-/// Returns a builder for a test on real sockets, with the test's own cluster id and a port that no other test gets.
+/// Returns a builder for an unencrypted node on real sockets, with the test's own cluster id and a port that no other test
+/// gets.
 pub fn real_node<R: Runtime>(name: &str) -> Builder<R> {
-    Cluster::builder(name).cluster_id(cluster_id()).listen(("127.0.0.1", free_port().expect("a free port")))
+    Cluster::builder(name)
+        .allow_plaintext(true)
+        .cluster_id(cluster_id())
+        .listen(("127.0.0.1", free_port().expect("a free port")))
 }
 
 /// Returns a builder for a node in the test's cluster, with 50 ms gossip rounds.

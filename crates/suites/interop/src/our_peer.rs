@@ -25,7 +25,7 @@ impl OurPeer {
     pub(crate) async fn start(spec: &Spec) -> Result<OurPeer> {
         let (grace_period, max_payload_bytes) = (spec.grace_period, spec.max_payload_bytes);
         let max_interval = spec.max_interval();
-        let mut builder = Cluster::builder(&spec.name);
+        let mut builder = Cluster::builder(&spec.name).allow_plaintext(true);
         if let Some(security) = &spec.security {
             builder = builder.tls(security.of_ours());
             if let Some(tls_name) = &security.tls_name {

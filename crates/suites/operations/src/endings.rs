@@ -136,7 +136,9 @@ impl Site<'_> {
     }
 
     fn rust(&self, service: &str, end: fn(Offer), leaves: bool) -> Result<Member> {
-        let node = smol::block_on(Cluster::builder(service).listen("127.0.0.1:0").seed(self.seed).start())?;
+        let node = smol::block_on(
+            Cluster::builder(service).allow_plaintext(true).listen("127.0.0.1:0").seed(self.seed).start(),
+        )?;
         let offer = Services::new(&node).offer(service, ADDRESS)?;
         WAIT.until(service, || self.serves(service))?;
 

@@ -8,7 +8,7 @@ use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
     /// Encrypts all connections with the encryption key in the file at `path`, and rejects peers that lack it. Default:
-    /// no key, so the node [stays on loopback](Builder::allow_plaintext).
+    /// [the user's key](Builder::allow_plaintext), with which the node stays on loopback.
     ///
     /// The file has the text format of [`ClusterKeys`]: one key per line, as `openssl rand -hex 32` or
     /// `openssl rand -base64 32` prints it. On Unix, the file must not be world-readable, unless

@@ -4,15 +4,19 @@ use tidings_core::internal::Reach;
 use tidings_core::{Address, Config};
 
 use super::Builder;
-use crate::error::plaintext::{Caller, PlaintextError};
+use crate::error::plaintext::{Caller, OnLoopback, PlaintextError};
 use crate::error::start::StartError;
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
-    /// Sets whether the node may leave loopback without a key or certificates. Anybody who reaches it can then join,
+    /// Sets whether the node runs unencrypted if it has no key or certificates. Anybody who reaches it can then join,
     /// read and write, so use this only on a network that protects it, such as a WireGuard tunnel. Default: `false`.
     ///
-    /// Off loopback, such a node also needs an explicit [`cluster_id`](Builder::cluster_id), because nothing else keeps
+    /// By default, such a node uses **its user's key**, so that it admits only the programs of that user. The first node
+    /// creates that key in `$XDG_STATE_HOME/tidings/user.key`, by default below `~/.local/state`. If the process cannot use
+    /// that file, it admits only its own nodes. Without the feature `key`, the node does not start.
+    ///
+    /// Off loopback, an unencrypted node also needs an explicit [`cluster_id`](Builder::cluster_id), because nothing else keeps
     /// two clusters apart. A running cluster that has never set one keeps `default-cluster`.
     ///
     /// Otherwise a node without a key or certificates listens, advertises and dials only on loopback:
@@ -39,7 +43,10 @@ impl<R: Runtime> Builder<R> {
             self.cluster_id.is_some() || config.cluster_id != Config::new(config.node_id.clone()).cluster_id;
 
         let is_free = is_protected || (self.options.allows_plaintext && has_cluster_id);
+        // No other user can reach a simulation.
+        let on_loopback = if R::IS_SIMULATED { OnLoopback::Open } else { self.caller.on_loopback };
         Confinement {
+            on_loopback: (!is_protected && !self.options.allows_plaintext).then_some(on_loopback),
             reach: if is_free { Reach::Anywhere } else { Reach::Loopback },
             refusal: PlaintextError {
                 off_loopback: None,
@@ -51,7 +58,7 @@ impl<R: Runtime> Builder<R> {
     }
 }
 
-/// Makes the builder's refusals speak to `caller`, and follow its trust in the host.
+/// Makes the builder's refusals speak to `caller`, and follow its rule for loopback.
 pub fn called_by<R>(builder: Builder<R>, caller: &'static Caller) -> Builder<R> {
     Builder { caller, ..builder }
 }
@@ -59,6 +66,8 @@ pub fn called_by<R>(builder: Builder<R>, caller: &'static Caller) -> Builder<R> 
 /// Checks the addresses of a node that is about to start.
 pub(super) struct Confinement {
     pub(super) reach: Reach,
+    /// `None` if the settings say who may join.
+    pub(super) on_loopback: Option<OnLoopback>,
     refusal: PlaintextError,
 }
 
@@ -70,8 +79,7 @@ impl Confinement {
     ) -> Result<(), StartError> {
         addresses.into_iter().try_for_each(|(field, address)| self.check(field, address))?;
 
-        let PlaintextError { allows_plaintext, caller, .. } = self.refusal;
-        if self.reach != Reach::Anywhere && !allows_plaintext && !caller.trusts_own_host {
+        if self.on_loopback == Some(OnLoopback::Refused) {
             return Err(StartError::Plaintext(self.refusal.clone()));
         }
         Ok(())

@@ -128,6 +128,11 @@ impl<R: Runtime> Builder<R> {
         prepared.check_names::<R>().await?;
         let Prepared { listen, advertise, config, tls, confinement } = prepared;
         mistakes::in_names(&config).for_each(|warning| warn!("{warning}"));
+        #[cfg(feature = "key")]
+        if confinement.on_loopback == Some(crate::error::plaintext::OnLoopback::UserKey) {
+            use crate::encryption::key::{KeySource, UserKey};
+            self.keys = Some(KeySource::User(UserKey::get::<R>().await.map_err(StartError::Random)?, self.caller));
+        }
 
         let transport =
             if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.options.transport };
@@ -181,6 +186,7 @@ impl<R: Runtime> Builder<R> {
             network: builder.network,
             seed_port: seed_port(&listen),
             timer: Box::new(R::timer()),
+            backstop: (!R::IS_SIMULATED).then(Arc::default),
             report_panic: R::report_panic,
             names: Names::new(
                 clock,
@@ -216,11 +222,13 @@ impl<R: Runtime> Builder<R> {
         }
         if !builder.hooks.is_empty() {
             let hooks = builder.hooks.subscribe(&shared);
-            R::spawn_blocking(awaited_at_shutdown(&shared, hooks)).map_err(StartError::Hooks)?;
+            R::spawn_blocking(awaited_at_shutdown(&shared, &shared.lifecycle.hooks, hooks))
+                .map_err(StartError::Hooks)?;
         }
         shared.expect_members(remembered.as_ref().is_some_and(Remembered::has_members));
         if let Some(remembered) = remembered {
-            R::spawn(awaited_at_shutdown(&shared, remember::<R>(Arc::clone(&shared), groups, remembered)));
+            let remembering = remember::<R>(Arc::clone(&shared), groups, remembered);
+            R::spawn(awaited_at_shutdown(&shared, &shared.lifecycle.background, remembering));
         }
         if let Some(map_task) = map_task {
             R::spawn(map_task.instrument(shared.span.clone()));

@@ -40,6 +40,12 @@ pub fn may_have_outdated_key<R>(cluster: &Cluster<R>) -> bool {
     cluster.shared().protection.key().is_some() && cluster.shared().read(|node, _| seeks_cluster(node))
 }
 
+/// Completes after `time` on the node's clock. It works on any thread, and even if the node's runtime hangs.
+pub async fn sleep<R>(cluster: &Cluster<R>, time: Duration) {
+    let shared = cluster.shared();
+    shared.sleep_until(shared.clock.after(time)).await;
+}
+
 /// Why TCP to a member fails whatever the size of the packets, if it does.
 #[must_use]
 pub fn tcp_failure<R>(cluster: &Cluster<R>, name: &str) -> Option<Outcome> {

@@ -71,7 +71,7 @@ enum Check {
 /// Switches to `keys`, or to the keys in the node's file if `keys` is `None`, and publishes their ids. Returns the live
 /// members that the change cuts off. After an error, the old keys stay in use.
 fn change_keys(shared: &Shared, keys: Option<ClusterKeys>, check: Check) -> Result<Vec<String>, KeyError> {
-    let keyring = shared.protection.key().ok_or(KeyError::NotConfigured)?;
+    let keyring = shared.protection.given_key().ok_or(KeyError::NotConfigured)?;
     let _alone = keyring.reloading.lock().unwrap_or_else(PoisonError::into_inner);
     let keys = keyring.load(keys)?;
 

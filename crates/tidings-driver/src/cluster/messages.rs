@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_lite::future::or;
@@ -72,9 +72,11 @@ impl<R> Cluster<R> {
     /// may receive it twice.
     pub async fn send(&self, to: &NodeId, body: impl AsRef<[u8]> + Send) -> Result<(), MessageError> {
         let body = body.as_ref();
-        let awaited = self.awaited(|node, now| node.send(now, to, body))?;
+        let timeout = self.shared().read(|node, _| node.config().exchange_timeouts.total);
+        let awaited = self.awaited(timeout, |node, now| node.send(now, to, body))?;
         match awaited.next().await {
             Some(Response::Sent { result, .. }) => result,
+            _ if self.is_running() => Err(MessageError::NoAnswer),
             _ => Err(MessageError::Stopped),
         }
     }
@@ -98,7 +100,7 @@ impl<R> Cluster<R> {
     /// Returns the same errors as [`broadcast`](Cluster::broadcast), and an error if 64 queries are already open.
     pub fn query(&self, body: impl AsRef<[u8]>, timeout: Duration) -> Result<Answers, MessageError> {
         let body = body.as_ref();
-        self.awaited(|node, now| node.query(now, body, timeout)).map(Answers)
+        self.awaited(timeout, |node, now| node.query(now, body, timeout)).map(Answers)
     }
 
     /// Answers a query that [`receive`](Cluster::receive) returned. Only the first answer counts.
@@ -146,6 +148,7 @@ impl<R> Cluster<R> {
 
     fn awaited(
         &self,
+        timeout: Duration,
         act: impl FnOnce(&mut crate::node::recording::Machine, tidings_core::Instant) -> Result<MessageId, MessageError>,
     ) -> Result<PendingResponses, MessageError> {
         let shared = self.shared();
@@ -153,7 +156,7 @@ impl<R> Cluster<R> {
             return Err(MessageError::Stopped);
         }
         let (message, awaited) = shared.await_responses(act)?;
-        Ok(PendingResponses { message, awaited, shared: Arc::clone(shared) })
+        Ok(PendingResponses { message, awaited, deadline: shared.clock.after(timeout), shared: Arc::clone(shared) })
     }
 }
 
@@ -161,17 +164,15 @@ impl<R> Cluster<R> {
 struct PendingResponses {
     message: MessageId,
     awaited: Arc<Responses>,
+    /// When the core gives its last response.
+    deadline: Instant,
     shared: Arc<Shared>,
 }
 
 impl PendingResponses {
-    /// Waits for the next response. Returns `None` once the node has stopped.
+    /// Waits for the next response. Returns `None` once the node has stopped, or if its runtime hangs.
     async fn next(&self) -> Option<Response> {
-        let stopped = async {
-            self.shared.lifecycle.stopped.wait().await;
-            None
-        };
-        or(async { Some(self.awaited.next().await) }, stopped).await
+        self.shared.unless_hung(self.deadline, self.awaited.next()).await
     }
 }
 

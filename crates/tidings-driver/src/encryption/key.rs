@@ -2,6 +2,7 @@
 
 mod file;
 mod list;
+mod user;
 
 use std::io;
 use std::path::PathBuf;
@@ -12,8 +13,10 @@ use tidings_core::internal::{Credentials, Link};
 use tidings_core::rand_core::{TryCryptoRng, TryRng, utils};
 
 pub use list::ClusterKeys;
+pub(crate) use user::UserKey;
 
 use crate::error::key::KeyError;
+use crate::error::plaintext::Caller;
 use file::KeyFile;
 
 pub(crate) const DATAGRAM_OVERHEAD: usize = Keys::DATAGRAM_OVERHEAD;
@@ -22,12 +25,16 @@ pub(crate) const DATAGRAM_OVERHEAD: usize = Keys::DATAGRAM_OVERHEAD;
 pub(crate) enum KeySource {
     File(PathBuf),
     Memory(ClusterKeys),
+    /// The caller has given no key.
+    User(&'static UserKey, &'static Caller),
 }
 
 /// The keys of a running node.
 pub(crate) struct Keyring {
     /// `None`: the keys came from memory.
     file: Option<KeyFile>,
+    /// With the user's key, what to say of a refusal.
+    advice: Option<String>,
     /// Part of the authenticated data, so that nodes of different clusters reject each other even with the same key.
     cluster_id: String,
     random: RandomSeed,
@@ -47,14 +54,26 @@ impl Keyring {
         cluster_id: String,
         random: RandomSeed,
     ) -> Result<Keyring, KeyError> {
-        let (keys, file) = match source {
+        let (keys, file, advice) = match source {
             KeySource::File(path) => {
                 let file = KeyFile { path, allows_world_readable };
-                (file.read()?, Some(file))
+                (file.read()?, Some(file), None)
             }
-            KeySource::Memory(keys) => (keys.0, None),
+            KeySource::Memory(keys) => (keys.0, None, None),
+            KeySource::User(user, Caller { key, plaintext, .. }) => {
+                let advice = format!(
+                    "This node was given no key, so it admits {user}. To admit others, give all nodes the same key with \
+                     {key}, or let every user of this host join with {plaintext}"
+                );
+                (user.keys.clone(), None, Some(advice))
+            }
         };
-        Ok(Keyring { file, cluster_id, random, current: RwLock::new(keys), reloading: Mutex::default() })
+        Ok(Keyring { file, advice, cluster_id, random, current: RwLock::new(keys), reloading: Mutex::default() })
+    }
+
+    /// Returns the ways to admit a refused peer, if this is the user's key.
+    pub(crate) fn advice(&self) -> Option<&str> {
+        self.advice.as_deref()
     }
 
     /// Returns the key-value in which the node publishes the ids of its keys.

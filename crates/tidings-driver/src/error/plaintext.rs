@@ -8,8 +8,8 @@ use tidings_core::Address;
 /// Who starts a node: a Rust program, a Python program or the agent. The texts are what its user has to write.
 #[derive(Debug)]
 pub struct Caller {
-    /// Whether a node on loopback may do without a key, certificates and `allow_plaintext`.
-    pub trusts_own_host: bool,
+    /// What becomes of a node on loopback that has no key, no certificates and no `allow_plaintext`.
+    pub on_loopback: OnLoopback,
     /// The command that creates the file `cluster.key`.
     pub create_key: &'static str,
     /// Uses that file.
@@ -24,10 +24,21 @@ pub struct Caller {
     pub place: &'static str,
 }
 
+/// See [`Caller::on_loopback`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnLoopback {
+    /// The node uses the key of its user.
+    UserKey,
+    /// The node admits every user of the host.
+    Open,
+    /// The node does not start.
+    Refused,
+}
+
 impl Caller {
     /// A program that uses the [`Builder`](crate::Builder).
     pub const RUST: Caller = Caller {
-        trusts_own_host: true,
+        on_loopback: if cfg!(feature = "key") { OnLoopback::UserKey } else { OnLoopback::Refused },
         create_key: "(umask 077; openssl rand -hex 32 > cluster.key)",
         key: r#".key_file("cluster.key")"#,
         tls: r#".tls(Tls::from_pem_files("node.crt", "node.key", "ca.crt")).tls_name("node1.example")"#,

@@ -138,7 +138,7 @@ impl OpenExchange {
                 warn!(%peer, %reason, "TLS refused")
             }
             End::Failed(reason) if reason.concerns_key() && self.should_log(&reason) => {
-                warn!(%peer, %reason, "key refused")
+                warn!(%peer, reason = %self.shared.protection.explain(&reason), "key refused")
             }
             End::Failed(reason @ Failure::Withdrawn) => info!(%peer, %reason, "connection cut"),
             End::Failed(reason @ (Failure::Superseded | Failure::Abandoned)) => {
@@ -216,7 +216,7 @@ impl OpenExchange {
         self.reason = match end {
             End::Completed => "the peer did not identify itself".to_owned(),
             End::Rejected(rejected) => describe_failure(Outcome::Rejected, rejected),
-            End::Failed(failure) => describe_failure(failure.reason(), failure),
+            End::Failed(failure) => describe_failure(failure.reason(), &self.shared.protection.explain(failure)),
             End::Cancelled => return,
         };
 

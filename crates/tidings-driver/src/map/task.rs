@@ -43,7 +43,7 @@ impl Task {
                     item => event = item,
                 }
             };
-            node.by(node.clock.system(deadline), or(or(woken, synced), next_event)).await;
+            node.in_task_by(node.clock.system(deadline), or(or(woken, synced), next_event)).await;
             yield_now().await;
         }
     }

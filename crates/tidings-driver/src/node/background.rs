@@ -8,6 +8,7 @@ use tracing::Instrument;
 
 use crate::node::Shared;
 use crate::runtime::Runtime;
+use crate::runtime::tally::Tally;
 
 /// Spawns a task that is dropped when the node begins to leave or to stop. The shutdown does not wait for it.
 pub(crate) fn while_running<R: Runtime>(shared: &Arc<Shared>, task: impl Future<Output = ()> + Send + 'static) {
@@ -19,12 +20,13 @@ pub(crate) fn while_running<R: Runtime>(shared: &Arc<Shared>, task: impl Future<
     );
 }
 
-/// Wraps a task so that the shutdown waits for it.
+/// Wraps a task so that the shutdown waits for it, as part of `tally`.
 pub(crate) fn awaited_at_shutdown<F: Future<Output = ()>>(
     shared: &Shared,
+    tally: &Arc<Tally>,
     task: F,
 ) -> impl Future<Output = ()> + use<F> {
-    let counted = shared.lifecycle.background.add();
+    let counted = tally.add();
     let task = async move {
         let _counted = counted;
         task.await;

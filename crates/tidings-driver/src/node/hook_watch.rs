@@ -1,6 +1,7 @@
 //! Notices a hook that does not return. The hooks' own thread is blocked by it, so the gossip loop does the check.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
 use tracing::warn;
@@ -17,6 +18,8 @@ pub(crate) struct HookWatch(Mutex<State>);
 struct State {
     /// The call under way, unless it has caused a warning.
     call: Option<Call>,
+    /// The thread of the call under way.
+    thread: Option<ThreadId>,
     warned_at: Option<Instant>,
 }
 
@@ -30,10 +33,21 @@ struct Call {
 impl HookWatch {
     /// Runs `call`, which must not panic. `kind` is the builder's method that took the hook.
     pub(crate) fn during<T>(&self, kind: &'static str, call: impl FnOnce() -> T) -> T {
-        self.lock().call = Some(Call { kind, seen_at: None });
+        self.note(Some(Call { kind, seen_at: None }));
         let result = call();
-        self.lock().call = None;
+        self.note(None);
         result
+    }
+
+    fn note(&self, call: Option<Call>) {
+        let mut state = self.lock();
+        state.thread = call.is_some().then(|| thread::current().id());
+        state.call = call;
+    }
+
+    /// Returns whether the caller runs inside a hook.
+    pub(crate) fn is_inside(&self) -> bool {
+        self.lock().thread == Some(thread::current().id())
     }
 
     /// Warns once about a call that has taken too long.

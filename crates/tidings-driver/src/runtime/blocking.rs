@@ -6,7 +6,7 @@
 
 use std::cell::Cell;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak, mpsc};
 use std::time::Duration;
 
 use async_broadcast::{Sender, broadcast};
@@ -17,6 +17,8 @@ use crate::runtime::signal::Signal;
 
 /// How long the pool has to begin a job.
 const POOL_PATIENCE: Duration = Duration::from_millis(100);
+/// How long a paused clock waits for [`detached`] work.
+const STAND_IN_TIME: Duration = Duration::from_secs(1);
 
 thread_local! {
     /// Set by the default of [`Runtime::spawn_pooled`]. Unlike an item of the trait, this needs no forwarding by the
@@ -31,6 +33,18 @@ pub(crate) async fn blocking<R: Runtime + ?Sized, T: Send + 'static>(
     let job = Job::new(work);
     job.spawn::<R>()?;
     job.result().await?
+}
+
+/// Like [`blocking`], for a call of the system that is usually quick but may hang, such as a lookup.
+///
+/// On tokio's pool, such a call would keep the program from exiting. But a paused clock waits only for jobs there, so
+/// a job that ends with this future stands in for it.
+pub(crate) async fn detached<R: Runtime, T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let (_waiting, ended) = mpsc::channel::<()>();
+    let _ = R::spawn_pooled(move || _ = ended.recv_timeout(STAND_IN_TIME));
+    blocking::<R, _>(work).await
 }
 
 /// Runs `work` on the runtime's pool, or on a thread of its own if the pool is full. The caller limits how many such
@@ -147,7 +161,6 @@ impl Drop for RaiseOnDrop<'_> {
 #[cfg(test)]
 mod tests {
     use std::collections::HashSet;
-    use std::sync::mpsc;
     use std::thread;
 
     use super::*;

@@ -7,7 +7,7 @@ use dns_lookup::{AddrInfoHints, getaddrinfo};
 use socket2::{Domain, Socket, Type};
 
 use crate::runtime::Runtime;
-use crate::runtime::blocking::{blocking, pooled};
+use crate::runtime::blocking::{blocking, detached};
 use crate::runtime::segments::announce_segment_size;
 
 /// Each address of this host, with the name of its interface.
@@ -25,7 +25,8 @@ pub(crate) fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
     Ok(source)
 }
 
-/// Implements [`Runtime::resolve`] with the system's resolver. The runtimes' own functions wait while their pool is full.
+/// Implements [`Runtime::resolve`] with the system's resolver. The runtimes' own functions wait while their pool is full,
+/// and tokio's delays the program's exit.
 ///
 /// # Errors
 ///
@@ -35,7 +36,7 @@ pub async fn resolve<R: Runtime>(host: &str, port: u16) -> io::Result<Vec<Socket
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
     let name = (host.to_owned(), port);
-    pooled::<R, _>(move || Ok(name.to_socket_addrs()?.collect())).await?
+    detached::<R, _>(move || Ok(name.to_socket_addrs()?.collect())).await
 }
 
 /// Implements [`Runtime::resolve_ipv4`] with the system's resolver.

@@ -121,8 +121,9 @@ class Handle(ABC):
         32 bytes of a key, or a list of keys. `protocol` takes any other field of the library's `Config` by name, such
         as `{"gossip_count": 5, "detection": {"suspicion_time": 8}}`.
 
-        Without a key or `tls`, the node listens, advertises and dials only on loopback. To lift that, set
-        `allow_plaintext` and a `cluster_id`. Anybody who reaches the node can then join, read and write.
+        Without a key or `tls`, the node stays on loopback, and admits only the programs of the same user, which share a
+        key in `~/.local/state/tidings`. With `allow_plaintext`, anybody who reaches the node can join, read and write.
+        With a `cluster_id` too, it may leave loopback.
         """
         if keys is not None and key_file is not None:
             raise SettingError("keys and key_file are both set; leave out one of them")

@@ -101,7 +101,8 @@ impl Offer {
             // A member that has just died confirms nothing, so a timeout is no failure.
             let _ = cluster.wait_for_copies(version, MAX_COPIES.min(members - 1), STEPS_TO_CONFIRM * step).await;
             let is_heard = cluster.copies(version) > 0;
-            (offers.sleep)((STEPS_TO_CONNECT + members.ilog10().saturating_sub(1)) * step).await;
+            tidings_driver::internal::sleep(cluster, (STEPS_TO_CONNECT + members.ilog10().saturating_sub(1)) * step)
+                .await;
             is_heard || cluster.copies(version) > 0
         }
     }

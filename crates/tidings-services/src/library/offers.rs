@@ -5,9 +5,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use tidings_driver::{Address, AnyCluster, Cluster, Lifetime, Runtime, Sleep, WriteError};
+use tidings_driver::{Address, AnyCluster, Cluster, Lifetime, Runtime, WriteError};
 use tracing::warn;
 
 use super::error::ServiceError;
@@ -25,8 +24,6 @@ pub(super) type Key = (String, String);
 /// The registry of a program. Its [`Services`](crate::Services) and offers keep it, and so does an API that has written to it.
 pub struct Publisher {
     pub(super) cluster: AnyCluster,
-    /// Works outside the runtime.
-    pub(super) sleep: Box<dyn Fn(Duration) -> Sleep + Send + Sync>,
     registrations: Arc<Registrations>,
     /// Locked before the registry.
     offered: Mutex<BTreeMap<Key, Offered>>,
@@ -71,10 +68,8 @@ impl Publisher {
         }
 
         let registrations = Arc::new(Registrations::sharing(cluster, Arc::clone(&slot.registry)));
-        let timer = R::timer();
         let offers = Arc::new(Publisher {
             cluster: cluster.to_any(),
-            sleep: Box::new(move |time| timer(R::now() + time)),
             // A mounted API may write keys with a lifetime.
             _task: Task::spawn::<R>(Arc::clone(&registrations).keep_expiring::<R>()),
             registrations,

@@ -1,9 +1,9 @@
 //! An agent needs a key, certificates or `allow_plaintext`, on loopback too: it serves DNS, and triggers commands.
 
-use tidings_tokio::internal::Caller;
+use tidings_tokio::internal::{Caller, OnLoopback};
 
 pub(super) const AGENT: Caller = Caller {
-    trusts_own_host: false,
+    on_loopback: OnLoopback::Refused,
     create_key: "tidings keygen cluster.key",
     key: "--key-file cluster.key",
     tls: "--tls-certificates node.crt --tls-key node.key --tls-authorities ca.crt --tls-name node1.example",

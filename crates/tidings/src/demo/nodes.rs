@@ -238,6 +238,7 @@ async fn start_node(
 
     builder
         .cluster_id(CLUSTER_ID)
+        .allow_plaintext(!cfg!(feature = "key"))
         .listen(listen)
         .seeds(seed)
         .gossip_interval(gossip_interval)

@@ -42,7 +42,7 @@ impl Service {
     fn of(node: Builder, api: impl FnOnce(&Cluster) -> ApiBuilder, mount: fn(Router, &Api) -> Router) -> Service {
         let runtime = runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (cluster, api, http) = runtime.block_on(async {
-            let node = node.cluster_id(cluster_id()).listen(own_address());
+            let node = node.allow_plaintext(true).cluster_id(cluster_id()).listen(own_address());
             let cluster = node.key_value("role", "web").start().await.unwrap();
             let api = api(&cluster).allow_anonymous().build().unwrap();
             let own = Router::new().route("/orders", get(async || "orders"));

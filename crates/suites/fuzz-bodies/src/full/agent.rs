@@ -101,7 +101,7 @@ impl Agent {
     fn start() -> Agent {
         let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let (app, cluster) = runtime.block_on(async {
-            let builder = Cluster::builder("fuzz").listen("127.0.0.1:0").shared_map(true);
+            let builder = Cluster::builder("fuzz").allow_plaintext(true).listen("127.0.0.1:0").shared_map(true);
             let cluster = builder.start().await.expect("a free port");
             let map = cluster.shared_map().expect("a map");
             map.wait_until_open(Duration::from_secs(60)).await.expect("a node without seeds opens at once");

@@ -17,7 +17,8 @@ def serve() -> None:
 
 
 async def main() -> None:
-    async with Cluster(name, seeds=[seed]) as cluster, cluster.services().offer(name, "127.0.0.1:8080"):
+    cluster = Cluster(name, seeds=[seed], allow_plaintext=True)
+    async with cluster, cluster.services().offer(name, "127.0.0.1:8080"):
         serve()
 
 
@@ -25,5 +26,6 @@ signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 if name.startswith("asyncio"):
     asyncio.run(main())
 else:
-    with blocking.Cluster(name, seeds=[seed]) as cluster, cluster.services().offer(name, "127.0.0.1:8080"):
+    cluster = blocking.Cluster(name, seeds=[seed], allow_plaintext=True)
+    with cluster, cluster.services().offer(name, "127.0.0.1:8080"):
         serve()

@@ -9,6 +9,10 @@ pub(crate) const DATAGRAM_OVERHEAD: usize = 0;
 pub(crate) enum Keyring {}
 
 impl Keyring {
+    pub(crate) fn advice(&self) -> Option<&str> {
+        match *self {}
+    }
+
     pub(crate) fn published(&self) -> (String, String) {
         match *self {}
     }

@@ -24,33 +24,44 @@ class HookStats:
     enqueued: int
     processed: int
     dropped: int
-    """Events dropped because the queue was full, the event loop was blocked too long, or the cluster closed."""
+    """Events dropped because the queue was full, the event loop was blocked too long, or the cluster closed. In the
+    first two cases, the hooks then catch up with the present state."""
     errors: int
     """The number of exceptions that hooks raised."""
     queue_size: int
 
 
 class HookQueue:
-    """A bounded queue of events for hooks. New events are dropped when it is full."""
+    """A bounded queue of events for hooks.
 
-    def __init__(self, maxsize: int) -> None:
+    Once an event has been dropped, so are all further ones, until the hooks have emptied the queue. It then calls
+    `catch_up`, which may exceed `maxsize` to queue what they have missed.
+    """
+
+    def __init__(self, maxsize: int, catch_up: Callable[[], None]) -> None:
         self._maxsize = maxsize
+        self._catch_up = catch_up
+        self._is_behind = False
         self._waiting: deque[tuple[tuple[Callable[..., Awaitable[None]], ...], tuple[Any, ...]]] = deque()
         self._news = asyncio.Event()
         self._idle = asyncio.Event()
         self._idle.set()
         self._worker: asyncio.Task[None] | None = None
+        self._stopping: asyncio.Task[None] | None = None
         self._enqueued = self._processed = self._dropped = self._errors = 0
 
     def stats(self) -> HookStats:
         return HookStats(self._enqueued, self._processed, self._dropped, self._errors, len(self._waiting))
 
+    def admits(self, has_hooks: bool) -> bool:
+        """Returns whether the next event may be queued. Otherwise it is dropped, and counted if it has hooks."""
+        if has_hooks and (self._is_behind or len(self._waiting) >= self._maxsize):
+            self.lost(1)
+        return not self._is_behind
+
     def put(self, hooks: tuple[Callable[..., Awaitable[None]], ...], *arguments: object) -> None:
         """Queues a call of each hook with `arguments`. Does nothing if `hooks` is empty."""
         if not hooks:
-            return
-        if len(self._waiting) >= self._maxsize:
-            self._dropped += 1
             return
         self._enqueued += 1
         self._waiting.append((hooks, arguments))
@@ -59,7 +70,12 @@ class HookQueue:
 
     def lost(self, events: int) -> None:
         """Counts events that were lost before they reached this queue."""
+        if not self._is_behind:
+            _logger.warning("hooks are too slow, and will skip to the present state; raise hook_queue_maxsize")
         self._dropped += events
+        self._is_behind = True
+        self._news.set()
+        self._idle.clear()
 
     def start(self) -> None:
         self._worker = asyncio.create_task(self._work(), name="tidings-hooks")
@@ -73,6 +89,10 @@ class HookQueue:
                         await self._call(hook, arguments)
                 finally:
                     self._processed += 1
+            if self._is_behind:
+                self._is_behind = False
+                self._catch_up()
+                continue
             self._idle.set()
             self._news.clear()
             await self._news.wait()
@@ -96,6 +116,10 @@ class HookQueue:
     async def stop(self, drain: bool, timeout: float) -> None:
         """Stops the worker and drops pending events. With `drain`, first waits up to `timeout` for the hooks."""
         if self._worker is None:
+            return
+        if asyncio.current_task() is self._worker:
+            # A hook closes the cluster, and cannot wait for itself.
+            self._stopping = asyncio.create_task(self.stop(drain, timeout))
             return
         if drain:
             try:

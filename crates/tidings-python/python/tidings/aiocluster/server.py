@@ -16,6 +16,7 @@ from tidings._native import Draft, Feed, Running
 from tidings._presence import Presence, Step
 from tidings._settings import log_level, text
 from tidings._types import Death, Event, Liveness, Member, NodeId, Snapshot
+from tidings.aiocluster._heard import HeardValues
 from tidings.aiocluster._own import OwnState
 from tidings.aiocluster.entities import (
     Config,
@@ -58,7 +59,7 @@ class Cluster:
         self._config = config
         self._settings = member_settings(config, initial_key_values)
         self._protocol = protocol_settings(config)
-        self._hooks = HookQueue(config.hook_queue_maxsize)
+        self._hooks = HookQueue(config.hook_queue_maxsize, self._catch_up)
         self._join_hooks: list[NodeEventCallback] = []
         self._leave_hooks: list[NodeEventCallback] = []
         self._key_hooks: list[KeyChangeCallback] = []
@@ -76,6 +77,8 @@ class Cluster:
         self._early_writes: list[tuple[str, ...]] = []
         self._actual_id = draft.snapshot().self_id
         self._presence = Presence()
+        self._heard: HeardValues | None = None
+        self._skips_until = -1
         self._listener: asyncio.Task[None] | None = None
         self._lease: Lease | None = None
         self._started = False
@@ -107,6 +110,8 @@ class Cluster:
             raise
         self._lease = await Lease(running).end_with_loop()
         self._hear()
+        if self._heard is not None:
+            self._heard.move(self._actual_id, running.id())
         self._member, self._events, self._actual_id = running, feed, running.id()
         for write in self._early_writes:
             self._write(*write, is_heard=False)
@@ -156,6 +161,7 @@ class Cluster:
     def on_key_change(self, callback: KeyChangeCallback) -> None:
         """Registers `callback` for when any node, including this one, sets or deletes a key."""
         self._key_hooks.append(callback)
+        self._heard = self._heard or HeardValues(self._member.snapshot())
 
     def hook_stats(self) -> HookStats:
         return self._hooks.stats()
@@ -174,18 +180,35 @@ class Cluster:
             try:
                 event = self._events.take()
             except LaggedError as error:
-                _logger.warning("%s", error)
                 self._hooks.lost(error.lost)
-                self._pass_on(self._presence.compare(self._member.snapshot()))
                 continue
             if event is None:
                 return True
+            is_silent = event.key is not None and event.node == self._actual_id and not own_keys
+            if event.sequence <= self._skips_until or not (is_silent or self._hooks.admits(self._has_hooks(event))):
+                continue
+            if self._heard is not None:
+                self._heard.note(event)
             if event.key is None or event.node is None:
                 self._pass_on(self._presence.after(event))
-            elif own_keys or event.node != self._actual_id:
+            elif not is_silent:
                 change = (self._shown(event.node), event.key, versioned(event.old), versioned(event.new))
                 self._hooks.put(tuple(self._key_hooks), *change)
         return False
+
+    def _has_hooks(self, event: Event) -> bool:
+        if event.key is not None:
+            return bool(self._key_hooks)
+        kinds = ("member-live", "member-left", "member-dead", "member-restarted", "member-moved")
+        return event.kind in kinds and bool(self._join_hooks or self._leave_hooks)
+
+    def _catch_up(self) -> None:
+        """Skips to the present state, and queues how it differs from what the hooks have heard."""
+        snapshot = self._member.snapshot()
+        self._skips_until = snapshot.sequence
+        self._pass_on(self._presence.compare(snapshot))
+        for node, *change in self._heard.compare(snapshot) if self._heard is not None else []:
+            self._hooks.put(tuple(self._key_hooks), self._shown(node), *change)
 
     def _pass_on(self, steps: list[Step]) -> None:
         for kind, about in steps:

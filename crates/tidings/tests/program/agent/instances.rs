@@ -138,7 +138,8 @@ fn list_that_does_not_fit_leaves_one_instance_and_a_notice() {
 #[tokio::test(flavor = "multi_thread")]
 async fn library_node_offers_instances_by_a_list() {
     let one = Agent::start("one", &[]);
-    let builder = tidings_tokio::Cluster::builder("library").cluster_id(crate::support::cluster_id());
+    let builder =
+        tidings_tokio::Cluster::builder("library").allow_plaintext(true).cluster_id(crate::support::cluster_id());
     let node =
         builder.seed(crate::support::field(&one.ready, "address")).key_value(PLAIN, "h:1").start().await.unwrap();
 

@@ -83,7 +83,7 @@ fn query_lists_the_answers_and_who_gave_none() {
 fn agent_and_library_exchange_any_bytes() {
     let agent = Agent::start("agent", &[]);
     let runtime = Runtime::new().unwrap();
-    let builder = Cluster::builder("lib").cluster_id(cluster_id()).listen(own_address());
+    let builder = Cluster::builder("lib").allow_plaintext(true).cluster_id(cluster_id()).listen(own_address());
     let library = runtime.block_on(builder.seed(field(&agent.ready, "address")).start()).unwrap();
     let id = eventually("agent", || library.member("agent")).id;
     agent.waits_for("lib", "live");

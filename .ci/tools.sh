@@ -35,6 +35,14 @@ need_systemd_and_openssl() {
     fi
 }
 
+need_go() {
+    local folder
+    if ! command -v go >/dev/null; then
+        folder=$(from_conda go go-nocgo) || fail "the oracles step needs Go; install it, or micromamba, which gets it"
+        PATH=$PATH:$folder
+    fi
+}
+
 need_prometheus() {
     if ! { command -v promtool && command -v prometheus; } >/dev/null; then
         can_install || fail "the operations step needs promtool and prometheus; install Prometheus"

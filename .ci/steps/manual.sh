@@ -33,6 +33,13 @@ step_operations() {
     program tidings-operations endings --program "$target/debug/tidings" --python "$environment/bin/python"
 }
 
+# Times and PEM files mean what they mean to Go, systemd and OpenSSL.
+step_oracles() (
+    need_systemd_and_openssl
+    need_go
+    run cargo test --locked "${workspace[@]}" --features tidings-operations/oracles --test oracles
+)
+
 # The clusters of both tutorials against other hosts, users and clusters.
 step_closed() {
     need_network_tools

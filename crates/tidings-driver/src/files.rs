@@ -27,8 +27,12 @@ pub fn state_dir() -> Result<PathBuf> {
 ///
 /// Returns an error if the file cannot be read, exceeds 16 MiB, or has another encoding.
 pub fn read_text(path: impl AsRef<Path>) -> Result<String> {
-    let bytes = read_bytes(path.as_ref())?;
-    let (text, encoding, is_malformed) = UTF_8.decode(&bytes);
+    decode(&read_bytes(path.as_ref())?)
+}
+
+/// Decodes the contents of a text file, as [`read_text`] does.
+pub(crate) fn decode(bytes: &[u8]) -> Result<String> {
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
     if is_malformed {
         return Err(malformed(&text, encoding.name()));
     }

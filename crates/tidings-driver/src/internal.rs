@@ -24,7 +24,7 @@ pub use crate::cluster::internal::{
     tcp_failure,
 };
 #[cfg(feature = "tls-no-provider")]
-pub use crate::encryption::tls::pem::certificates_in;
+pub use crate::encryption::tls::pem::{Purpose, authorities_in};
 pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file, state_dir};
 pub use crate::identity::Identity;
 pub use crate::map::{

@@ -45,7 +45,7 @@ Only `key` is on by default.
 | `tls-no-provider` | the same, with a cryptography provider that you install |
 | `json` | `Builder::key_value_json`, `Cluster::set_json`, `Cluster::get_json` |
 | `serde` | serialising snapshots, events, counters and settings |
-| `settings` | settings from a file or the environment: `Builder::settings`, `NodeSettings` |
+| `settings` | settings from a file or the environment: `Builder::from_settings`, `NodeSettings` |
 | `record` | `Builder::record` |
 | `dnssrv` | seeds from SRV records |
 "
@@ -134,7 +134,7 @@ user's programs.
 | run beside aiocluster nodes | [`dialect`](#method.dialect), [`failure_detector`](#method.failure_detector) |
 | change limits, or any other protocol setting | [`config`](#method.config) |
 | record the node's inputs (feature `record`) | [`record`](#method.record) |
-| apply settings from a file or the environment (feature `settings`) | [`settings`](#method.settings) |
+| apply settings from a file or the environment (feature `settings`) | [`from_settings`](#method.from_settings), [`settings`](#method.settings) |
 | validate the settings without starting | [`check`](#method.check) |
 "
     };

@@ -205,8 +205,9 @@ pub async fn reloading_a_bad_tls_file_changes_nothing<R: Runtime>() {
     all_see_all(&[&n1, &n2]).await;
 
     let other = authority.certify(&["n1.example"]);
-    let breaks: [(&str, &str, &str); 5] = [
+    let breaks: [(&str, &str, &str); 6] = [
         ("authorities.pem", "", "holds no certificate"),
+        ("authorities.pem", &format!("#{}", authority.pem()), "holds no certificate"),
         ("certificates.pem", "-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n", "certificates.pem"),
         ("certificates.pem", &other.certificate, "the key that belongs to it"),
         ("key.pem", "no key", "key.pem"),

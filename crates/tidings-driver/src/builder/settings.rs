@@ -19,7 +19,8 @@ use self::value::Value;
 use self::values::Values;
 use crate::text::plain;
 
-/// A node's settings from a file or the environment, for [`Builder::settings`](crate::Builder::settings).
+/// A node's settings from a file or the environment, for [`Builder::from_settings`](crate::Builder::from_settings)
+/// and [`Builder::settings`](crate::Builder::settings).
 ///
 /// It has the names and values of the agent's `agent.toml`, such as `listen`, `seeds`, `key_file`, `preset`,
 /// `gossip_interval = "1s"` and the section `tls`. `tidings agent --print-config` describes them all. Each is optional.
@@ -29,7 +30,7 @@ use crate::text::plain;
 /// It deserialises from any self-describing format, such as TOML, YAML or JSON, alone or as a field of your own type.
 ///
 /// ```
-/// # use tidings_driver::{Cluster, NodeSettings, Runtime};
+/// # use tidings_driver::{Builder, NodeSettings, Runtime};
 /// #[derive(serde::Deserialize)]
 /// struct Service {
 ///     database: String,
@@ -38,7 +39,7 @@ use crate::text::plain;
 /// }
 ///
 /// # async fn example<R: Runtime>(service: Service) -> Result<(), Box<dyn std::error::Error>> {
-/// let node = Cluster::<R>::builder("web-1").settings(service.cluster.with_env()?).start().await?;
+/// let node = Builder::<R>::from_settings(service.cluster.with_env()?).start().await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -51,7 +52,8 @@ pub struct NodeSettings {
 
 impl NodeSettings {
     /// Overrides these settings with the environment variables that the agent reads for them: `TIDINGS_SEEDS=a,b` for
-    /// `seeds`, `TIDINGS_TLS_NAME` for `tls.name`, and so on. A list replaces the whole list. Other variables are ignored.
+    /// `seeds`, `TIDINGS_TLS_NAME` for `tls.name`, and so on. A list replaces the whole list, while
+    /// `TIDINGS_KEY_VALUES` adds its keys to `key_values`. Other variables are ignored.
     ///
     /// An empty variable counts as absent, unless it should name a key or a certificate.
     ///

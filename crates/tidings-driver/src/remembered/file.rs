@@ -7,9 +7,11 @@ use std::path::Path;
 
 use tidings_core::Address;
 
+use crate::files::decode;
+
 const FIRST_LINE: &str = "tidings members 1";
 /// The maximum size of a file to read, which exceeds any file that [`text_of`] produces.
-pub(super) const MAX_FILE_BYTES: u64 = 256 << 10;
+const MAX_FILE_BYTES: u64 = 256 << 10;
 
 pub(super) fn text_of(addresses: &[Address]) -> String {
     // Skip addresses that would not parse back, such as a host with a space, so that a peer cannot corrupt the file.
@@ -30,6 +32,18 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<Address>> {
     parse(&bytes).map_err(|what| set_aside(path, &what))
 }
 
+/// Reads one of the files beside the members file. Returns `None` if it is missing or is not text.
+pub(super) fn read_beside(members: &Path, extension: &str) -> Option<String> {
+    let mut bytes = Vec::new();
+    File::open(members.with_added_extension(extension)).ok()?.take(MAX_FILE_BYTES).read_to_end(&mut bytes).ok()?;
+    decode(&bytes).ok()
+}
+
+/// Returns the lines of a file without the blanks and empty lines that an editor may have added.
+pub(super) fn lines_of(text: &str) -> impl DoubleEndedIterator<Item = &str> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty())
+}
+
 /// Renames a damaged file, and returns an error that says `what` is wrong with it and where it is now.
 fn set_aside(path: &Path, what: &str) -> io::Error {
     let kept = path.with_added_extension("damaged");
@@ -45,9 +59,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
         return Err(format!("the file has more than {MAX_FILE_BYTES} bytes"));
     }
 
-    let text = str::from_utf8(bytes).map_err(|error| format!("the file is not text: {error}"))?;
-    // An editor may have added blank lines.
-    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
+    let text = decode(bytes).map_err(|error| error.to_string())?;
+    let mut lines = lines_of(&text);
     if lines.next() != Some(FIRST_LINE) {
         return Err(format!("the first line is not {FIRST_LINE:?}"));
     }
@@ -85,6 +98,16 @@ end of 3
     fn released_members_file_format_is_readable() {
         let addresses = [("10.0.0.1", 7000), ("fe80::1", 7002), ("node.example", 7001)].map(Address::from);
         assert_eq!(parse(FORMAT_1.as_bytes()).unwrap(), addresses);
+    }
+
+    #[test]
+    fn members_file_means_the_same_however_it_was_saved() {
+        let expected = parse(FORMAT_1.as_bytes()).unwrap();
+        for line_end in ["\n", "\r\n", " \n", "\t \r\n\r\n  "] {
+            for bytes in crate::files::tests::encodings(&FORMAT_1.replace('\n', line_end)) {
+                assert_eq!(parse(&bytes).as_ref(), Ok(&expected), "{}", bytes.escape_ascii());
+            }
+        }
     }
 
     #[test]

@@ -1,8 +1,7 @@
 //! The file with the last known IP addresses of the remembered members that advertise host names. Without it, a node
 //! that restarts while DNS fails could dial nobody.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -43,10 +42,8 @@ impl Hosts {
 
     /// Reads the file that belongs to the file `members`. It is only a cache, so what is unreadable is left out.
     pub(super) fn read(members: &Path) -> Hosts {
-        let file = File::open(members.with_added_extension(EXTENSION));
-        let text = file.and_then(|file| io::read_to_string(file.take(file::MAX_FILE_BYTES))).unwrap_or_default();
-
-        let mut lines = text.lines();
+        let text = file::read_beside(members, EXTENSION).unwrap_or_default();
+        let mut lines = file::lines_of(&text);
         if lines.next() != Some(FIRST_LINE) {
             return Hosts::default();
         }

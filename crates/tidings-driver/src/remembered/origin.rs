@@ -1,8 +1,7 @@
 //! The file that says through which seeds a node met its remembered members. It is separate, because the format of
 //! the members file has no room for a further line.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use tidings_core::Address;
@@ -65,10 +64,8 @@ impl Origin {
 
     /// Reads the origin of the file `members`. Returns `None` if that is missing or damaged.
     pub(super) fn read(members: &Path) -> Option<Origin> {
-        let file = File::open(members.with_added_extension(EXTENSION)).ok()?;
-        let text = io::read_to_string(file.take(file::MAX_FILE_BYTES)).ok()?;
-
-        let mut lines = text.lines();
+        let text = file::read_beside(members, EXTENSION)?;
+        let mut lines = file::lines_of(&text);
         let has_left = match (lines.next()?, lines.next_back()?) {
             (FIRST_LINE, "left") => true,
             (FIRST_LINE, "member") => false,

@@ -1,5 +1,5 @@
 //! Collects the agent's settings. Flags override the environment, which overrides the file, which overrides the
-//! defaults.
+//! defaults. The keys of `checks` and `key_values` [add up](merge).
 
 mod args;
 mod checks;
@@ -10,6 +10,7 @@ mod error;
 mod field;
 mod file;
 mod key_values;
+mod merge;
 mod paths;
 mod ports;
 mod preset;
@@ -78,8 +79,8 @@ pub(crate) struct Loaded {
     pub(crate) doubts: Vec<String>,
     /// The size of the settings files together.
     file_bytes: usize,
-    /// The file of each key in `checks` and in `key_values`.
-    key_files: BTreeMap<(&'static str, String), PathBuf>,
+    /// The source of each key in `checks` and in `key_values`.
+    key_origins: BTreeMap<(&'static str, String), Origin>,
     /// Whether `--config-dir` was given, and exists.
     has_directory: bool,
 }
@@ -116,7 +117,6 @@ impl Loaded {
         loaded.doubt_instances();
         loaded.doubt_relative_paths();
         loaded.doubt_unexpanded_paths();
-        loaded.doubt_hidden_files();
         loaded.doubt_literal_placeholders();
         loaded.doubt_public_dns();
         loaded.doubt_idle_settings();
@@ -213,11 +213,8 @@ impl Loaded {
             doubts.push(doubt(self.subject("cluster_id"), cluster_id));
         }
         // In a file, the quotes around a value show where it ends.
-        if !matches!(self.origin("key_values"), Some(Origin::File(_))) {
-            let odd = self.settings.node.key_values.iter().filter(|(_, value)| is_odd(value));
-            doubts.extend(
-                odd.map(|(key, value)| doubt(format!("{}: the value of {key:?}", self.subject("key_values")), value)),
-            );
+        for (origin, key, value) in self.pairs_outside_files().filter(|(.., value)| is_odd(value)) {
+            doubts.push(doubt(format!("{origin}: the value of {key:?}"), value));
         }
         self.doubts.extend(doubts);
     }
@@ -255,8 +252,7 @@ impl Loaded {
     /// Warns if a flag or variable such as `--set key_file=..` publishes a key named like a setting that is unset. In
     /// other programs, `--set` changes settings. [`read_text`](Loaded::read_text) does this check for the file.
     fn doubt_published_settings(&mut self) {
-        let Some(origin @ (Origin::Flag(_) | Origin::Environment(_))) = self.origin("key_values") else { return };
-        let doubt = |(key, _): &(String, String)| {
+        let doubt = |(origin, key, _)| {
             let setting = Setting::resembling(key).filter(|setting| self.origin(setting.name).is_none())?;
             Some(format!(
                 "{origin}: {key} is published as a key-value, and does not change the setting of that name; for the setting, \
@@ -265,7 +261,7 @@ impl Loaded {
                 setting.env()
             ))
         };
-        let doubts: Vec<_> = self.settings.node.key_values.iter().filter_map(doubt).collect();
+        let doubts: Vec<_> = self.pairs_outside_files().filter_map(doubt).collect();
         self.doubts.extend(doubts);
     }
 
@@ -411,14 +407,15 @@ impl Loaded {
     }
 
     fn put(&mut self, setting: &Setting, given: Given<'_>, origin: Origin) -> Result<(), ConfigError> {
+        let earlier = self.take_keys();
         setting.field.put(&mut self.settings, given).map_err(|advice| ConfigError::Value {
             subject: origin.subject(setting.name),
             // The advice for a check shows the field at fault. Others may hold credentials.
             value: if matches!(setting.field, Field::Checks(_)) { "not valid".to_owned() } else { shown(given) },
             advice,
         })?;
-        self.origins.insert(setting.name, origin);
-        Ok(())
+        self.origins.insert(setting.name, origin.clone());
+        self.merge_keys(earlier, &origin)
     }
 }
 

@@ -25,7 +25,7 @@ fn one() -> Builder {
 
 /// The code of docs/library.md.
 async fn start_service() -> Result<(Cluster, String), Box<dyn Error>> {
-    use tidings_tokio::NodeSettings;
+    use tidings_tokio::{Builder, NodeSettings};
 
     #[derive(serde::Deserialize)]
     struct Service {
@@ -34,7 +34,7 @@ async fn start_service() -> Result<(Cluster, String), Box<dyn Error>> {
     }
 
     let service: Service = toml::from_str(&std::fs::read_to_string("service.toml")?)?;
-    let node = Cluster::builder("web-1").settings(service.cluster.with_env()?).start().await?;
+    let node = Builder::from_settings(service.cluster.with_env()?).start().await?;
     Ok((node, service.database))
 }
 
@@ -50,12 +50,14 @@ async fn service_reads_the_manuals_file_and_the_environment() {
         assert_eq!(config.detection.suspicion_time, Duration::from_secs(10), "the file overrides any preset");
         assert_eq!(config.gossip_interval, Duration::from_millis(200), "the variable's preset counts");
         assert_eq!((node.get("role").as_deref(), node.get("zone").as_deref()), (Some("web"), Some("a")));
+        assert_eq!(node.get("rack").as_deref(), Some("7"), "the variable adds to the file's key-values");
         return assert!(!node.is_open());
     }
 
     let page = include_str!("../../../../docs/library.md");
     let folder = tempfile::tempdir().unwrap();
     let file = page.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
+    let file = format!("{file}key_values = {{ rack = 7, zone = 'b' }}");
     std::fs::write(folder.path().join("service.toml"), file).unwrap();
     crate::support::write_secret(folder.path().join("cluster.key"), tidings_conformance::key::OLD);
 
@@ -132,6 +134,16 @@ fn error_names_line_setting_and_remedy() {
     let open =
         "listen = '0.0.0.0:7000'\nadvertise = 'localhost:0'\nallow_plaintext = true\ncluster_id = 'default-cluster'";
     one().settings(parse(open)).check().unwrap();
+}
+
+#[tokio::test]
+async fn node_from_settings_alone_needs_their_name() {
+    let error = Builder::from_settings(parse("preset = 'wan'")).start().await.unwrap_err().to_string();
+    assert!(error.starts_with("name is not set") && error.contains("TIDINGS_NAME"), "{error}");
+    Builder::from_settings(parse("name = ' '")).check().unwrap_err();
+
+    let named = config_of(Builder::from_settings(parse("name = 'one'\npreset = 'wan'"))).await;
+    assert_eq!(named, config_of(one().wan()).await);
 }
 
 #[test]

@@ -10,6 +10,17 @@ use crate::builder::Builder;
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
+    /// Returns a builder for a node that takes its name from the `settings`, and applies them as
+    /// [`settings`](Builder::settings) does. If they have no `name`, the node does not start.
+    pub fn from_settings(settings: NodeSettings) -> Self {
+        let mut builder = Builder::new(String::new());
+        if !settings.has("name") {
+            let allowed = "a name that is unique in the cluster, as name in the settings or in TIDINGS_NAME";
+            builder.mistake = Some(ConfigError::new("name", "not set", allowed).into());
+        }
+        builder.settings(settings)
+    }
+
     /// Applies those of the `settings` that are set, as if you had called their methods here. Default: none.
     ///
     /// - `name` replaces the name given to [`Cluster::builder`](crate::Cluster::builder).

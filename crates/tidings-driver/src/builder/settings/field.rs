@@ -46,7 +46,7 @@ pub enum Field {
 }
 
 impl Field {
-    /// Parses `given` and stores it in `values`.
+    /// Parses `given` and stores it in `values`. Pairs join those that are there; any other value replaces the former.
     ///
     /// # Errors
     ///
@@ -61,7 +61,7 @@ impl Field {
             Field::Advertise(place) => *place(values) = Some(parsed(given.text()?)?),
             Field::Seeds(place) => *place(values) = items()?.map(seed).collect::<Result<_, _>>()?,
             Field::Rules(place) => *place(values) = items()?.map(parsed).collect::<Result<_, _>>()?,
-            Field::Pairs(place) => *place(values) = pairs(given)?,
+            Field::Pairs(place) => add_pairs(place(values), pairs(given)?),
             Field::Time(place) => *place(values) = given.time()?,
             Field::OptionalTime(place) => *place(values) = Some(given.time()?),
             Field::Count(place) => *place(values) = given.whole()?,
@@ -185,8 +185,7 @@ fn one_of<T: ToString, const N: usize>(given: &Value, all: [T; N], advice: &str)
 
 const WANTED_PAIRS: &str = r#"write a table, such as { role = "web" }"#;
 
-/// Parses a table, a list of `KEY=VALUE`, or one text with commas between those. If a key is repeated, its last value
-/// wins.
+/// Parses a table, a list of `KEY=VALUE`, or one text with commas between those.
 fn pairs(given: &Value) -> Result<Vec<(String, String)>, String> {
     let mut pairs = Vec::new();
     match given {
@@ -203,7 +202,12 @@ fn pairs(given: &Value) -> Result<Vec<(String, String)>, String> {
         }
         _ => return Err(WANTED_PAIRS.to_owned()),
     }
-    Ok(IndexMap::<_, _, std::hash::RandomState>::from_iter(pairs).into_iter().collect())
+    Ok(pairs)
+}
+
+/// If a key is repeated, its last value wins.
+fn add_pairs(pairs: &mut Vec<(String, String)>, more: Vec<(String, String)>) {
+    *pairs = IndexMap::<_, _, std::hash::RandomState>::from_iter(pairs.drain(..).chain(more)).into_iter().collect();
 }
 
 /// Nested tables make dotted keys, such as `service.orders`.

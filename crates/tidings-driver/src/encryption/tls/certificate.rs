@@ -29,6 +29,11 @@ pub(super) fn issuer_of(certificate: &CertificateDer<'_>) -> Result<Vec<u8>, Err
     Certificate::from_der(certificate)?.tbs_certificate().issuer().to_der()
 }
 
+/// Returns whether the certificate names itself as its issuer, as a root does.
+pub(super) fn is_self_issued(certificate: &CertificateDer<'_>) -> bool {
+    Certificate::from_der(certificate).is_ok_and(|it| it.tbs_certificate().issuer() == it.tbs_certificate().subject())
+}
+
 /// Returns the certificate's subject as text, such as `CN=issuing CA`.
 pub(super) fn subject_of(certificate: &CertificateDer<'_>) -> Result<String, Error> {
     Ok(Certificate::from_der(certificate)?.tbs_certificate().subject().to_string())

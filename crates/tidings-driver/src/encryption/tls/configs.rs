@@ -18,7 +18,7 @@ use super::Configs;
 use super::certificate::{issuer_of, names_of, subject_of, unfit, validity_of};
 use super::check::{Fault, fault_of, issuers_of};
 use super::peer_authorities::{ClientCertResolver, PeerAuthorities};
-use super::pem::{certificates_in, private_key_in};
+use super::pem::{Purpose, authorities_in, certificates_in, private_key_in};
 use super::trust::Trust;
 use crate::error::tls::{SUPPORTED_KEYS, TlsError};
 use crate::files::{is_public, read_bytes};
@@ -106,7 +106,7 @@ impl PemFiles {
             None => None,
         };
 
-        let roots = Arc::new(self.roots()?);
+        let roots = Arc::new(self.roots(server_auth_only)?);
         let begin = validities[0][0];
         let own = OwnCertificate {
             certificate: own.clone(),
@@ -173,9 +173,11 @@ impl PemFiles {
         }
     }
 
-    fn roots(&self) -> Result<RootCertStore, TlsError> {
+    fn roots(&self, server_auth_only: bool) -> Result<RootCertStore, TlsError> {
+        // Each peer both dials and is dialled.
+        let purposes: &[_] = if server_auth_only { &[Purpose::Server] } else { &[Purpose::Server, Purpose::Client] };
         let mut roots = RootCertStore::empty();
-        for certificate in certificates_in(&self.authorities)? {
+        for certificate in authorities_in(&self.authorities, purposes)? {
             let unusable = |source| TlsError::Authority { path: self.authorities.clone(), source };
             roots.add(certificate).map_err(unusable)?;
         }

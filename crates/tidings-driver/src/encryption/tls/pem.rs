@@ -1,49 +1,84 @@
 //! Reads certificates and keys from PEM files.
+//!
+//! Operators check these files with OpenSSL, so a file never trusts a CA here that it does not trust there. Files that
+//! OpenSSL cannot read at all, such as one that is indented throughout, are read if they have only one meaning.
+
+mod sections;
+mod trust;
 
 use std::path::Path;
 
 use pem::{Pem, PemError};
 use rustls::pki_types::pem::{Error, PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use x509_cert::der::{Reader, SliceReader};
 
+pub use self::trust::Purpose;
+use super::certificate::is_self_issued;
 use crate::error::tls::TlsError;
 use crate::files::{decode_lossy, read_bytes};
 use crate::text::is_secret_path;
 
+/// The label of a certificate that OpenSSL's trust settings follow.
+const WITH_TRUST: &str = "TRUSTED CERTIFICATE";
 /// The standard label of a certificate, and the two others that OpenSSL writes.
-const CERTIFICATE_LABELS: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"];
+const CERTIFICATE_LABELS: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", WITH_TRUST];
 
 /// Reads the first private key from a PEM file.
 pub(super) fn private_key_in(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = text_in(path)?;
-    if text.contains("-----BEGIN ENCRYPTED PRIVATE KEY-----") || text.contains("Proc-Type: 4,ENCRYPTED") {
+    let sections = sections::find(&text).map_err(|fault| invalid(path, fault))?;
+    if sections.iter().any(|it| it.starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----") || it.contains("4,ENCRYPTED")) {
         return Err(TlsError::EncryptedKey { path: path.to_owned() });
     }
-    let key = sections_of(&text, path)?.into_iter().find_map(|section| {
+    let key = decode(&sections, path)?.into_iter().find_map(|section| {
         PrivateKeyDer::from_pem(SectionKind::try_from(section.tag().as_bytes()).ok()?, section.into_contents())
     });
     key.ok_or_else(|| unreadable(path, Error::NoItemsFound))
 }
 
-/// Reads the certificates from a PEM file.
+/// Reads a chain of certificates from a PEM file.
+pub(super) fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    Ok(certificate_sections_in(path)?.iter().map(|section| trust::split(section.contents()).0).collect())
+}
+
+/// Reads the CAs from a PEM file. Leaves out those that the file does not trust for each of the `purposes`.
 ///
 /// # Errors
 ///
-/// Returns an error if the file cannot be read, is not valid PEM, or has no certificate.
-pub fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let mut sections = sections_of(&text_in(path)?, path)?;
+/// Returns an error if the file cannot be read, is not valid PEM, or has no such CA.
+pub fn authorities_in(path: &Path, purposes: &[Purpose]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let (mut trusted, mut distrusted) = (Vec::new(), Vec::new());
+    for section in certificate_sections_in(path)? {
+        let (certificate, settings) = trust::split(section.contents());
+        match section.tag() != WITH_TRUST || trust::allows(settings, purposes) {
+            true => trusted.push(certificate),
+            false => distrusted.push(certificate),
+        }
+    }
+
+    // A peer would bring such a certificate along, and rustls would accept it for its root's sake.
+    if !distrusted.iter().all(is_self_issued) {
+        let fault =
+            "distrusts a certificate that is no root, which cannot be enforced; remove it, and replace its root";
+        return Err(invalid(path, fault));
+    }
+    trusted.retain(|certificate| !distrusted.contains(certificate));
+    if trusted.is_empty() {
+        let fault = "has only CAs whose trust settings rule out TLS servers or clients; add another CA, or remove \
+                     those settings with 'openssl x509 -clrtrust -clrreject'";
+        return Err(invalid(path, fault));
+    }
+    Ok(trusted)
+}
+
+fn certificate_sections_in(path: &Path) -> Result<Vec<Pem>, TlsError> {
+    let text = text_in(path)?;
+    let mut sections = decode(&sections::find(&text).map_err(|fault| invalid(path, fault))?, path)?;
     sections.retain(|section| CERTIFICATE_LABELS.contains(&section.tag()));
     if sections.is_empty() {
         return Err(TlsError::NoCertificate { path: path.to_owned() });
     }
-    Ok(sections.into_iter().map(|section| alone(section.into_contents().into())).collect())
-}
-
-/// Strips the trust settings that OpenSSL appends to a `TRUSTED CERTIFICATE`.
-fn alone(der: CertificateDer<'static>) -> CertificateDer<'static> {
-    let first = SliceReader::new(&der).and_then(|mut reader| reader.tlv_bytes().map(<[u8]>::to_vec));
-    first.map_or(der, CertificateDer::from)
+    Ok(sections)
 }
 
 fn text_in(path: &Path) -> Result<String, TlsError> {
@@ -55,20 +90,18 @@ fn unreadable(path: &Path, source: Error) -> TlsError {
     if is_secret_path(path) { TlsError::KeyAsPath } else { TlsError::File { path: path.to_owned(), source } }
 }
 
-/// Parses the text of the file at `path`. The parser's own errors are not passed on, because they may quote a key.
-fn sections_of(text: &str, path: &Path) -> Result<Vec<Pem>, TlsError> {
-    let fault = match pem::parse_many(text) {
-        Ok(sections) if sections.is_empty() && text.contains('\0') => {
-            "is not PEM in UTF-8; save it as UTF-8, or convert it from DER or PKCS #12 with openssl"
-        }
-        // The parser ignores a last section without an end, as in a file that is still being written.
-        Ok(sections) if sections.len() == text.matches("-----BEGIN ").count() => return Ok(sections),
-        Err(PemError::InvalidHeader(_)) => "has an empty line between BEGIN and END; remove it",
-        Err(PemError::InvalidData(_)) if text.contains("\\n") => "has \\n in place of line breaks; write real ones",
-        Err(PemError::InvalidData(_)) => "has text between BEGIN and END that is not base64; copy the file again",
-        Ok(_) | Err(_) => "has a BEGIN line without a matching END line; copy the whole file again",
+fn invalid(path: &Path, fault: &'static str) -> TlsError {
+    TlsError::InvalidPem { path: path.to_owned(), fault }
+}
+
+/// Decodes the sections of the file at `path`. The parser's own errors are not passed on, because they may quote a key.
+fn decode(sections: &[&str], path: &Path) -> Result<Vec<Pem>, TlsError> {
+    let fault = |error| match error {
+        PemError::InvalidHeader(_) => "has an empty line between BEGIN and END; remove it",
+        PemError::InvalidData(_) => "has text between BEGIN and END that is not base64; copy the file again",
+        _ => sections::UNFINISHED,
     };
-    Err(TlsError::InvalidPem { path: path.to_owned(), fault })
+    sections.iter().map(|section| pem::parse(section).map_err(|error| invalid(path, fault(error)))).collect()
 }
 
 #[cfg(test)]
@@ -95,6 +128,8 @@ mod tests {
             format!("{one}\u{feff}{key}\u{feff}{two}"),
             format!("# An authority -- of ours -----\n{one}----------\nsubject=/CN=two\n{two}{key}\0"),
             format!("# ENCRYPTED PRIVATE KEY\n{clean}"),
+            format!("# The key is between -----BEGIN ENCRYPTED PRIVATE KEY----- and the next line.\n{clean}"),
+            format!("# {}\n{clean}", pem("PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\n\nBQUF").replace('\n', "\n# ")),
             clean.replace(" CERTIFICATE", " X509 CERTIFICATE"),
             clean.replace(" CERTIFICATE", " TRUSTED CERTIFICATE"),
         ];
@@ -131,11 +166,50 @@ mod tests {
     }
 
     #[test]
-    fn openssl_trust_attributes_are_stripped() {
-        for (der, expected) in
-            [(&[0x30, 1, 5, 0x30, 0][..], &[0x30, 1, 5][..]), (&[0x30, 0], &[0x30, 0]), (&[0x30], &[0x30])]
-        {
-            assert_eq!(*alone(der.to_vec().into()), *expected);
+    fn certificate_that_is_commented_out_is_ignored() {
+        let (old, new) = (pem("CERTIFICATE", "AQEB"), pem("CERTIFICATE", "AgIC"));
+        let whole = format!("# {}\n", old.trim_end().replace('\n', "\n# "));
+        for comment in [whole, format!("#{old}"), format!("  # {old}"), format!("old: {old}"), format!("-{old}")] {
+            let (first, last) = (format!("{comment}{new}"), format!("{new}{comment}"));
+            for text in [first.replace('\n', "\r"), last.replace('\n', " "), first, last] {
+                let found = authorities_in(&Saved::new(&text).0, &[Purpose::Server]).unwrap();
+                assert_eq!(found, [CertificateDer::from(vec![2, 2, 2])], "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn rejected_root_is_left_out_and_rejected_intermediate_is_refused() {
+        // What `openssl x509 -addreject anyExtendedKeyUsage` appends.
+        const REJECTED: [u8; 10] = [0x30, 8, 0xa0, 6, 6, 4, 0x55, 0x1d, 0x25, 0];
+
+        let key = rcgen::KeyPair::generate().unwrap();
+        let named = |name: &str| {
+            let mut params = rcgen::CertificateParams::default();
+            params.distinguished_name.push(rcgen::DnType::CommonName, name);
+            params
+        };
+        let [old, new] = ["old", "new"].map(|name| named(name).self_signed(&key).unwrap());
+        let intermediate = named("issuing").signed_by(&key, &rcgen::Issuer::new(named("new"), &key)).unwrap();
+        let marked = |it: &rcgen::Certificate, settings: &[u8]| {
+            pem::encode(&Pem::new(WITH_TRUST, [it.der(), settings].concat()))
+        };
+        let read = |text: String| authorities_in(&Saved::new(text).0, &[Purpose::Server]).map_err(|it| it.to_string());
+
+        assert_eq!(read(marked(&old, &[0x30, 0])).unwrap(), [old.der().clone()]);
+        assert_eq!(read(marked(&old, &REJECTED) + &new.pem() + &old.pem()).unwrap(), [new.der().clone()]);
+        assert!(read(marked(&old, &REJECTED)).unwrap_err().contains("trust settings rule out"));
+        assert!(read(marked(&intermediate, &REJECTED) + &new.pem()).unwrap_err().contains("is no root"));
+    }
+
+    #[test]
+    fn file_of_which_openssl_would_read_only_a_part_is_refused() {
+        let (one, two) = (pem("CERTIFICATE", "AQEB"), pem("CERTIFICATE", "AgIC"));
+        for odd in [format!("  {one}"), format!("#\r{one}"), format!("#\n\u{feff}{one}"), one.replacen('\n', " ", 1)] {
+            for text in [format!("{odd}{two}"), format!("{two}{odd}")] {
+                let error = certificates_in(&Saved::new(&text).0).unwrap_err().to_string();
+                assert!(error.contains("which OpenSSL would skip"), "{text}: {error}");
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::table::SETTINGS;
-use super::{Loaded, Origin, environment};
+use super::{Loaded, environment};
 
 /// Formats each setting with its description, its value and, unless it is a default, its source. Unset settings are
 /// commented out.
@@ -26,8 +26,7 @@ pub(crate) fn print(loaded: &Loaded, token_in_env: bool) -> String {
             None => write!(text, "#{} = {}", setting.key(), setting.example),
         };
         if let Some(origin) = loaded.origin(setting.name) {
-            let files = loaded.files_with(setting.name).filter(|_| matches!(origin, Origin::File(_)));
-            let origin = files.unwrap_or_else(|| origin.to_string());
+            let origin = loaded.sources_of_keys(setting.name).unwrap_or_else(|| origin.to_string());
             // A line break in a path would end the TOML comment.
             let origin: String = origin.chars().map(|c| if c.is_control() { '?' } else { c }).collect();
             let _ = write!(text, "  # from {origin}");

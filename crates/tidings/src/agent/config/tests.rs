@@ -278,6 +278,38 @@ fn repeated_flags_build_an_ordered_list() {
     assert_eq!(loaded.settings.node.protocol.dial_allowed.len(), 2);
 }
 
+#[test]
+fn keys_of_the_file_the_variable_and_the_flag_add_up() {
+    let check = |key: &str, value: &str| format!("{key} = {{ value = '{value}', tcp = 'h:1' }}");
+    let text = format!(
+        "key_values = {{ zone = 'a', version = '1', role = ' db' }}\nchecks = {{ {}, {} }}",
+        check("one", "file"),
+        check("two", "file")
+    );
+    let file = TemporaryFile::new("keys", &text);
+    let checks = format!("{{ {}, {} }}", check("two", "variable"), check("three", "variable"));
+    let variables = [("TIDINGS_KEY_VALUES", "version=2,rack=7"), ("TIDINGS_CHECKS", &checks)];
+    let loaded = load(&["--config", file.path(), "--set", "rack=8"], &variables).unwrap();
+
+    let keys = loaded.keys().map(|(setting, key, value)| {
+        let subject = loaded.subject_of_key(setting, key).replace(file.path(), "file");
+        format!("{key}={} from {subject}", value.unwrap())
+    });
+    let mut keys = Vec::from_iter(keys);
+    keys.sort();
+    let expected = [
+        "one=file from file: checks",
+        "rack=8 from --set",
+        "role= db from file: key_values",
+        "three=variable from TIDINGS_CHECKS",
+        "two=variable from TIDINGS_CHECKS",
+        "version=2 from TIDINGS_KEY_VALUES",
+        "zone=a from file: key_values",
+    ];
+    assert_eq!(keys, expected);
+    assert_eq!(loaded.doubts, [""; 0]);
+}
+
 /// Covers the quotes, blanks and line endings that shells, argument lists, env files and editors add to a value.
 #[test]
 fn equivalent_spellings_give_the_same_setting() {
@@ -381,7 +413,7 @@ fn config_accepts_numeric_names_and_comma_separated_lists() {
 fn setting_misplaced_under_key_values_causes_a_warning() {
     for key in SETTINGS.iter().map(|setting| setting.name).chain(["key-file", "KEY_FILE"]) {
         let file = TemporaryFile::new("appended", &format!("[key_values]\nrole = 'web'\n{key} = 'hidden'"));
-        // The warning remains even though --set replaces the table, because the setting is still unset.
+        // The warning remains beside --set, because the setting is still unset.
         let doubts = load(&["--config", file.path(), "--set", "zone=b"], &[]).unwrap().doubts;
         let [doubt] = &doubts[..] else { panic!("{key}: {doubts:?}") };
         assert!(doubt.contains(&format!("{key} is in the table key_values")) && !doubt.contains("hidden"), "{doubt}");

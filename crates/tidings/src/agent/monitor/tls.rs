@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use tidings_tokio::TlsError;
-use tidings_tokio::internal::{certificates_in, shown_path};
+use tidings_tokio::internal::{Purpose, authorities_in, shown_path};
 use tidings_tokio::rustls::client::Resumption;
 use tidings_tokio::rustls::crypto::ring;
 use tidings_tokio::rustls::pki_types::ServerName;
@@ -90,7 +90,7 @@ impl Connector {
 
 impl Trust {
     fn read(ca_file: &Path) -> Result<Trust, String> {
-        let certificates = certificates_in(ca_file).map_err(|error| match error {
+        let certificates = authorities_in(ca_file, &[Purpose::Server]).map_err(|error| match error {
             TlsError::File { source, .. } => source.to_string(),
             TlsError::InvalidPem { fault, .. } => format!("it {fault}"),
             _ => "it holds no certificate".to_owned(),

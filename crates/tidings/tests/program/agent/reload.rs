@@ -71,8 +71,9 @@ fn files_of_the_directory_add_up_and_leftovers_are_ignored() {
     assert_eq!(pairs(&agent), "a=1 b=2 c=3");
     assert_eq!(agent.get("/v1/state")["cluster_id"], "late");
 
-    let (_, _, err) = run(&["agent", "--print-config", "--config-dir", &etc.path("d"), "--set", "x=y"]);
-    assert!(err.contains("--set replaces the key_values of"), "{err}");
+    let (_, out, _) = run(&["agent", "--print-config", "--config-dir", &etc.path("d"), "--set", "x=y"]);
+    let line = out.lines().find(|line| line.starts_with("key_values")).unwrap();
+    assert!(line.contains(r#""b" = "2", "c" = "3", "x" = "y""#) && line.ends_with("20.toml, --set"), "{line}");
 }
 
 #[test]

@@ -587,7 +587,7 @@ mod replication;
 mod round;
 pub(crate) mod seeds;
 mod tidings;
-mod write;
+pub(crate) mod write;
 
 pub use io::{Carriers, NodeIo};
 pub use seeds::dial::DialError;

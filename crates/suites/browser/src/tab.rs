@@ -63,6 +63,17 @@ impl Tab {
         self.session.turn_to(handle)
     }
 
+    /// Opens a blank tab in front of this one, which scripts can still inspect.
+    pub(crate) fn hide(&self) -> Result<()> {
+        self.devtools("Target.createTarget", &json!({"url": "about:blank"}))?;
+        self.until("the tab is hidden", "document.hidden").map(drop)
+    }
+
+    /// Brings a hidden tab to the front again.
+    pub(crate) fn reveal(&self) -> Result<()> {
+        self.devtools("Page.bringToFront", &json!({})).map(drop)
+    }
+
     /// Delays each request of the page, as a distant agent would.
     pub(crate) fn delay_requests(&self, by: Duration) -> Result<()> {
         self.devtools("Network.enable", &json!({}))?;

@@ -221,3 +221,8 @@ fn check_limits(knowledge: &Knowledge, own: &OwnState, write: Write<'_>, lifetim
     let packet_len = aiocluster::packet_len_with(knowledge, write.key, write.value);
     own.check_limits(write, lifetime, packet_len, knowledge.config.max_payload_size, &knowledge.config.limits)
 }
+
+/// Returns the own keys that were set with [`Lifetime::For`], each with the time that it has left.
+pub fn lifetimes_left(node: &Node, now: Instant) -> impl Iterator<Item = (&str, core::time::Duration)> {
+    node.knowledge.own.deadlines().map(move |(at, key)| (&**key, at.saturating_duration_since(now)))
+}

@@ -336,6 +336,11 @@ impl OwnState {
         self.lifetimes.next()
     }
 
+    /// Returns the keys set with `Lifetime::For`, each after its deadline.
+    pub(crate) fn deadlines(&self) -> impl Iterator<Item = &(Instant, Arc<str>)> {
+        self.lifetimes.iter()
+    }
+
     /// Deletes the keys whose `Lifetime::For` has ended.
     ///
     /// Protocol: `lifetimes`.

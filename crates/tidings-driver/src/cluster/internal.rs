@@ -1,9 +1,9 @@
 //! Calls on a node that only the other crates of tidings use.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tidings_core::internal::seeks_cluster;
+use tidings_core::internal::{lifetimes_left, seeks_cluster};
 use tidings_core::{Member, NodeId, Outcome};
 
 use super::WriteError;
@@ -44,6 +44,12 @@ pub fn may_have_outdated_key<R>(cluster: &Cluster<R>) -> bool {
 pub async fn sleep<R>(cluster: &Cluster<R>, time: Duration) {
     let shared = cluster.shared();
     shared.sleep_until(shared.clock.after(time)).await;
+}
+
+/// The own keys that were set for a time, each with what is left of that. Other members do not know it.
+#[must_use]
+pub fn own_lifetimes<R>(cluster: &Cluster<R>) -> BTreeMap<String, Duration> {
+    cluster.shared().read(|node, now| lifetimes_left(node, now).map(|(key, left)| (key.to_owned(), left)).collect())
 }
 
 /// Why TCP to a member fails whatever the size of the packets, if it does.

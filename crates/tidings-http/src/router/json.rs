@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Serialize, Serializer};
 use tidings_services::internal::keys::is_drained;
@@ -114,11 +114,25 @@ struct FailureJson<'a> {
 }
 
 /// The response of `GET /v1/nodes/{name}/keys`. Deleted keys are omitted.
-pub(crate) struct KeysJson<'a>(&'a NodeState);
+pub(crate) struct KeysJson<'a> {
+    state: &'a NodeState,
+    /// What is left of the lifetimes, which a node knows only of its own keys.
+    lifetimes: &'a BTreeMap<String, Duration>,
+}
+
+#[derive(Serialize)]
+struct KeyJson<'a> {
+    #[serde(flatten)]
+    value: ValueJson<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl_s: Option<f64>,
+}
 
 impl Serialize for KeysJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.iter().map(|(key, held)| (key, ValueJson::of(held))))
+        serializer.collect_map(self.state.iter().map(|(key, held)| {
+            (key, KeyJson { value: ValueJson::of(held), ttl_s: self.lifetimes.get(key).copied().map(seconds) })
+        }))
     }
 }
 
@@ -141,11 +155,12 @@ pub(crate) fn members<'a>(view: &'a View, mut choice: Choice, group: Option<&'a 
 }
 
 pub(crate) fn state(view: &View) -> MembersJson<'_, KeysJson<'_>> {
-    describe(view, view.snapshot.members.iter(), keys, |_| None)
+    static NONE: BTreeMap<String, Duration> = BTreeMap::new();
+    describe(view, view.snapshot.members.iter(), |state| keys(state, &NONE), |_| None)
 }
 
-pub(crate) fn keys(state: &NodeState) -> KeysJson<'_> {
-    KeysJson(state)
+pub(crate) fn keys<'a>(state: &'a NodeState, lifetimes: &'a BTreeMap<String, Duration>) -> KeysJson<'a> {
+    KeysJson { state, lifetimes }
 }
 
 fn describe<'a, K>(

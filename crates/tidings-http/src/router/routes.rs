@@ -91,7 +91,10 @@ async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {
 
 async fn node_keys(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
     api.require_all_keys(&name).await?;
-    api.large.json(api.member(&name)?.state, |state, out| out.json(&json::keys(state))).await
+    let state = api.member(&name)?.state;
+    let lifetimes = (name == api.cluster.name()).then(|| tidings_tokio::internal::own_lifetimes(&api.cluster));
+    let keys = (state, lifetimes.unwrap_or_default());
+    api.large.json(keys, |(state, lifetimes), out| out.json(&json::keys(state, lifetimes))).await
 }
 
 async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2>) -> Result<Response, Problem> {

@@ -1,6 +1,7 @@
 //! The answer of `GET /v1/history`. Absences are stored one by one, and summarised here.
 
 mod deploy;
+mod filter;
 pub(super) mod groups;
 mod incident;
 mod replaced;
@@ -9,10 +10,10 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
+use self::filter::Names;
 use self::groups::Group;
 use self::incident::{Context, Incident};
 use self::replaced::Replaced;
-use super::cause::Cause;
 use super::record::Record;
 use super::row::{Millis, Row, SECOND};
 use crate::keys::ALL_IDS;
@@ -29,6 +30,8 @@ const MAX_PER_INCIDENT: usize = 1_000;
 pub struct Question {
     member: Option<String>,
     service: Option<String>,
+    /// With `false`, `member` and `service` may be parts of names.
+    exact: Option<bool>,
     since_s: Option<u64>,
     lost: bool,
     trouble: bool,
@@ -87,9 +90,9 @@ impl Question {
         let replaced = Replaced::find(record);
         let groups = groups::of(&entries, &replaced);
 
-        let member = self.member.as_deref().map(|name| spelling(record, name));
+        let names = Names::new(record, self.member.as_deref(), self.service.as_deref(), self.exact == Some(false));
         let mut matches =
-            Vec::from_iter(groups.iter().filter_map(|group| self.matching(group, member, record, &replaced, now)));
+            Vec::from_iter(groups.iter().filter_map(|group| self.matching(group, &names, &replaced, now)));
         matches.retain(|it| self.before_ms.is_none_or(|end| it.at < end));
         // An effect is listed after its cause, even if both began at once.
         matches.sort_by_key(|it| Reverse((it.at, it.wanted[0].cause)));
@@ -128,19 +131,14 @@ impl Question {
     fn matching<'a>(
         &self,
         group: &'a Group<'a>,
-        member: Option<&str>,
-        record: &Record,
+        names: &Names,
         replaced: &Replaced<'_>,
         now: Millis,
     ) -> Option<Match<'a>> {
-        let lasts = |row: &Row| {
-            // Otherwise, each scale-in would be part of every answer for a month.
-            let is_given_up = row.is_excused || (row.cause == Cause::Stopped && !record.is_named_in_loss(row));
-            replaced.is_ongoing(row) && (!is_given_up || record.is_listed(&row.member))
-        };
         let is_wanted = |row: &&Row| {
-            let end = if lasts(row) { now } else { row.changed_at() };
-            self.admits(row, member)
+            // Otherwise, each scale-in would be part of every answer for a month.
+            let end = if replaced.is_awaited(row) { now } else { row.changed_at() };
+            self.admits(row, names)
                 && self.since_s.is_none_or(|since| now.saturating_sub(end) <= since.saturating_mul(SECOND))
         };
 
@@ -149,19 +147,7 @@ impl Question {
         Some(Match { at: wanted.first()?.from, group, wanted })
     }
 
-    fn admits(&self, row: &Row, member: Option<&str>) -> bool {
-        member.is_none_or(|member| *member == *row.member)
-            && self.service.as_ref().is_none_or(|service| row.has_service(service))
-            && (!self.lost || row.is_lost())
-            && (!self.trouble || !row.cause.is_routine())
+    fn admits(&self, row: &Row, names: &Names) -> bool {
+        names.admit(row) && (!self.lost || row.is_lost()) && (!self.trouble || !row.cause.is_routine())
     }
-}
-
-/// Returns a member's name as the history spells it. Letter case counts only if a member has exactly this name.
-fn spelling<'a>(record: &'a Record, name: &'a str) -> &'a str {
-    if record.is_listed(name) || record.rows().any(|row| *row.member == *name) {
-        return name;
-    }
-    let lower = name.to_lowercase();
-    record.rows().map(|row| &*row.member).find(|known| known.to_lowercase() == lower).unwrap_or(name)
 }

@@ -430,6 +430,50 @@ fn forgetting_all_members_of_a_lost_service_leaves_a_zero_until_it_returns() {
 }
 
 #[test]
+fn absence_stops_counting_once_its_member_is_forgotten() {
+    let mut world = World::new(&["a", "b"], &[]);
+    world.end("a", Silent);
+    world.end("b", Silent);
+    let incident = |world: &World| world.ask(json!({"trouble": true}))["incidents"][0].clone();
+
+    world.forget("a");
+    world.wait(MINUTE);
+    assert_eq!((world.each("a", "ongoing"), world.each("a", "length_ms")), (json!([false]), json!([null])));
+    assert_eq!(world.each("b", "ongoing"), json!([true]));
+    let waiting = incident(&world);
+    assert!(waiting["ongoing"] == true && waiting["length_ms"].as_u64() >= Some(MINUTE), "{waiting}");
+
+    world.forget("b");
+    let over = incident(&world);
+    assert!(over["ongoing"] == false && over["length_ms"].is_null(), "{over}");
+    assert!(over["text"].as_str().unwrap().ends_with("; no longer expected back"), "{over}");
+
+    world.live("a", 2);
+    assert!(world.each("a", "length_ms")[0].as_u64() >= Some(MINUTE), "a return gives it a length after all");
+}
+
+#[test]
+fn filters_take_parts_of_names_only_if_asked_to() {
+    let mut world = World::new(&["web-1", "web-10", "db"], &["db"]);
+    for name in ["web-1", "web-10", "db"] {
+        world.end(name, Silent);
+    }
+    for (question, expected) in [
+        (json!({"member": "web"}), ""),
+        (json!({"service": "ord"}), ""),
+        (json!({"member": "WEB", "exact": false}), "web-1 web-10"),
+        (json!({"member": "WEB-1", "exact": false}), "web-1"),
+        (json!({"member": "d", "service": "ORD", "exact": false}), "db"),
+        (json!({"member": "web", "service": "ord", "exact": false}), ""),
+    ] {
+        let answer = world.ask(question.clone());
+        let absences = answer["incidents"].as_array().unwrap().iter().flat_map(|it| it["absences"].as_array().unwrap());
+        let members = std::collections::BTreeSet::from_iter(absences.map(|it| it["member"].as_str().unwrap()));
+        assert_eq!(Vec::from_iter(members).join(" "), expected, "{question}");
+    }
+}
+
+#[test]
 fn loss_lasts_72_hours_and_a_row_30_days_after_its_end() {
     let mut world = with_lost_service();
     for (hours, expected) in [(70, (Some(true), 1)), (2, (None, 1)), (27 * 24, (None, 1))] {

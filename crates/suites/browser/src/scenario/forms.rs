@@ -7,7 +7,7 @@ use tidings_harness::Agent;
 
 use crate::agent::Launch;
 use crate::stage::Stage;
-use crate::tab::{DESKTOP, ENTER, Tab};
+use crate::tab::{DESKTOP, ENTER, PHONE, Tab};
 
 fn open(stage: &Stage, has_shared_keys: bool) -> Result<(Agent, Tab)> {
     let agent = stage.start(&Launch { has_shared_keys, ..Launch::named("one") })?;
@@ -47,13 +47,59 @@ pub(super) fn expiry(stage: &Stage) -> Result<()> {
         tab.shows("#set-answer", &format!("{seconds} is set"))?;
         tab.holds(expiry, &format!("{}.length === 1", requests(&format!("/{seconds}?ttl_s={seconds}"))))?;
     }
-    for expiry in ["soon", "0", "-5", "1,5", "366d", "1h 30", "5 months"] {
+    for expiry in ["soon", "0", "-5", "1,5", "3,600s", "5M", "366d", "1h 30", "5 months"] {
         tab.ask("document.getElementById('setter').reset()")?;
         set("refused", expiry)?;
         tab.shows("#set-answer", &format!("the expiry is “{expiry}”. Write a time"))?;
     }
     stage.picture(&tab, "expiry")?;
     ensure!(agent.api.get("/v1/keys")?["refused"].is_null(), "a key with a refused expiry was set");
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn expiring(stage: &Stage) -> Result<()> {
+    let (agent, tab) = open(stage, false)?;
+    agent.api.call("PUT", "/v1/keys/brief?ttl_s=3000", "v")?;
+    agent.api.set("lasting", "v")?;
+    tab.shows("#key-rows [data-key=brief]", "expires in 49 min")?;
+    tab.shows("#key-rows [data-key=lasting]", "set")?;
+    ensure!(!tab.text("#key-rows [data-key=lasting]")?.contains("expires"), "a permanent key is said to expire");
+    stage.picture(&tab, "expiring")?;
+
+    // The same value keeps its version.
+    agent.api.set("brief", "v")?;
+    agent.api.call("PUT", "/v1/keys/lasting?ttl_s=100000", "v")?;
+    tab.look(PHONE)?;
+    tab.shows("#key-rows [data-key=lasting] .expiry", "expires in 1 d 3 h")?;
+    ensure!(!tab.text("#key-rows [data-key=brief]")?.contains("expires"), "a former expiry is still shown");
+    tab.is_tidy(PHONE)?;
+    stage.picture(&tab, "expiring-phone")?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn slow(stage: &Stage) -> Result<()> {
+    let (agent, tab) = open(stage, false)?;
+    record_requests(&tab)?;
+    tab.delay_requests(Duration::from_secs(4))?;
+    tab.write("#set-key", "first")?;
+    tab.write("#set-ttl", "1h")?;
+    tab.press([ENTER])?;
+    tab.write("#set-key", "second")?;
+    tab.press([ENTER])?;
+    let second = tab.until("the second write", &format!("{}[0]", requests("second")))?;
+    ensure!(second.as_str().is_some_and(|url| url.ends_with("/v1/keys/second")), "the second key went to {second}");
+    tab.delay_requests(Duration::ZERO)?;
+
+    // What is refused need not be typed again.
+    drop(agent);
+    tab.write("#set-key", "third")?;
+    tab.write("#set-ttl", "5m")?;
+    tab.press([ENTER])?;
+    tab.shows("#set-answer", "it is unknown whether third is set")?;
+    tab.holds(
+        "the form is filled again",
+        "[...new FormData(document.getElementById('setter')).values()].join() === 'third,,5m'",
+    )?;
     tab.has_nothing_wrong()
 }
 

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 
 use crate::agent::Launch;
 use crate::stage::Stage;
-use crate::tab::{DESKTOP, PHONE, SOON};
+use crate::tab::{DESKTOP, PHONE, SOON, WAIT};
 
 pub(super) fn history(stage: &Stage) -> Result<()> {
     let mut agents = stage.cluster(&["proxy", "web-1", "web-2", "web-3", "db-1", "db-2"])?;
@@ -112,5 +112,47 @@ pub(super) fn own_restart(stage: &Stage) -> Result<()> {
     ensure!(at.as_u64() >= Some(stopped_at * 1_000), "the restart began at {at} ms, before {stopped_at} s");
     let time = format!("{line}.querySelector('time').textContent === new Date({at}).toLocaleTimeString('en-GB')");
     tab.holds("the line has the time of the restart", &time)?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn forgotten(stage: &Stage) -> Result<()> {
+    let mut agents = stage.cluster(&["proxy", "web-1", "db-1"])?;
+    agents[2].api.set("service.postgres", "127.0.0.1:5432")?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
+    tab.shows("#service-rows", "1 of 1")?;
+    agents.pop();
+    tab.shows("#troubles", "db-1 is dead")?;
+    tab.shows("#timeline", "so far")?;
+
+    WAIT.until("the other agent forgets it", || {
+        Ok(agents[1].api.request("POST", "/v1/nodes/db-1/forget?everywhere=true", "")?.0 == 200)
+    })?;
+    tab.shows("#troubles-title", "Nothing is wrong")?;
+    tab.until("nothing counts on", "!document.getElementById('timeline').textContent.includes('so far')")?;
+    tab.shows("#timeline", "no longer expected back")?;
+    stage.picture(&tab, "forgotten")?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn parts(stage: &Stage) -> Result<()> {
+    let mut agents = stage.cluster(&["proxy", "web-1", "web-10", "db-1"])?;
+    agents[3].api.set("service.postgres", "127.0.0.1:5432")?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
+    tab.shows("#service-rows", "1 of 1")?;
+    agents.truncate(1);
+    tab.shows("#count-dead", "3")?;
+
+    let linked =
+        "[...new Set([...document.querySelectorAll('#timeline [href*=member]')].map((it) => it.textContent))].sort()";
+    for (query, expected) in [
+        ("view=history&trouble=true&member=WEB", "web-1,web-10"),
+        ("view=history&trouble=true&member=web-1", "web-1"),
+        ("view=history&trouble=true&service=gres", "db-1"),
+    ] {
+        tab.go(&format!("{}?{query}", agents[0].page()))?;
+        tab.until(query, &format!("{linked}.filter((name) => name !== 'proxy').join() === '{expected}'"))?;
+    }
+    tab.go(&format!("{}?member=web", agents[0].page()))?;
+    tab.shows("#history-empty", "Nothing in this node's history matches")?;
     tab.has_nothing_wrong()
 }

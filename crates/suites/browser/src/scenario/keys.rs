@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 
 use crate::agent::Launch;
 use crate::stage::Stage;
-use crate::tab::{DESKTOP, PHONE};
+use crate::tab::{DESKTOP, ENTER, PHONE};
 
 /// Returns a JavaScript expression for the keys of the rows that match a selector.
 fn keys(selector: &str) -> String {
@@ -67,5 +67,61 @@ pub(super) fn text(stage: &Stage) -> Result<()> {
     tab.holds("a long key takes a few lines", &format!("document.querySelector('{long}').offsetHeight < 120"))?;
     tab.click(&format!("{long} button"))?;
     ensure!(tab.text(long)?.len() == 3_000, "the whole key is not shown");
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn deletable(stage: &Stage) -> Result<()> {
+    let agent = stage.start(&Launch::named("one"))?;
+    let tab = stage.open(&format!("{}?view=node", agent.page()), DESKTOP)?;
+    tab.shows("#setter", "Set")?;
+    tab.write("#set-key", &format!("agent.failing.x{ENTER}"))?;
+    tab.shows("#keys .toggle", "internal")?;
+    tab.click("#keys .toggle input")?;
+    let button = "#key-rows [data-key='agent.failing.x'] button";
+    tab.shows(button, "delete")?;
+    tab.confirm(button)?;
+    tab.shows("#set-answer", "agent.failing.x is deleted")?;
+
+    tab.write("#set-key", &format!("agent.http{ENTER}"))?;
+    tab.shows("#set-answer", "it is reserved for the node itself")?;
+    let held = agent.api.get("/v1/keys")?;
+    ensure!(held["agent.failing.x"].is_null() && held["agent.http"].is_null(), "the agent has {held}");
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn dots(stage: &Stage) -> Result<()> {
+    let agents = stage.cluster(&["one", "..", "."])?;
+    agents[0].api.set("own", "v")?;
+    let tab = stage.open("about:blank", DESKTOP)?;
+    for name in ["..", "."] {
+        tab.go(&format!("{}?member={name}", agents[0].page()))?;
+        tab.shows("#subject-state", "It is live")?;
+        tab.until("the keys are read", "document.getElementById('keys-empty').textContent !== 'Loading…'")?;
+        tab.holds("the agent's own keys are not shown", &format!("{} === ''", keys("tr")))?;
+        tab.shows("#keys-empty", "use the command `tidings keys`")?;
+    }
+    stage.picture(&tab, "dots")?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn marks(stage: &Stage) -> Result<()> {
+    let stack = |mark: &str| format!("a{}", mark.repeat(60));
+    let languages = [("burmese", "မြှော်"), ("tibetan", "བསྒྲུབས"), ("vietnamese", "Vie\u{323}\u{302}t"), ("hebrew", "שָּׁ֑")];
+    let agents = stage.cluster(&["one", &stack("\u{301}")])?;
+    languages.iter().try_for_each(|(key, value)| agents[0].api.set(key, value))?;
+    agents[0].api.set("joined", &stack("\u{316}\u{200d}"))?;
+    agents[0].api.set("stacked", &stack("\u{301}\u{316}"))?;
+
+    let tab = stage.open(&format!("{}?view=node", agents[0].page()), DESKTOP)?;
+    tab.shows("#key-rows", "stacked")?;
+    stage.picture(&tab, "marks")?;
+    for (key, value) in languages {
+        ensure!(tab.text(&format!("#key-rows [data-key={key}] td:nth-child(2)"))? == value, "{key} is changed");
+    }
+    for (view, complete) in [("node", "#key-rows"), ("members", "#rows"), ("history", "#timeline")] {
+        tab.view(view)?;
+        tab.shows(complete, "more marks⟩")?;
+        tab.holds("no letter has a tall stack", r"!/(\p{Mn}\p{Cf}*){5}/u.test(document.body.innerText)")?;
+    }
     tab.has_nothing_wrong()
 }

@@ -4,12 +4,12 @@ use anyhow::Result;
 
 use crate::agent::Launch;
 use crate::stage::Stage;
-use crate::tab::{DESKTOP, Look};
+use crate::tab::{DEATH, DESKTOP, Look};
 
 pub(super) fn tabs(stage: &Stage) -> Result<()> {
     let agent = stage.start(&Launch { has_shared_keys: true, ..Launch::named("one") })?;
     let url = format!("{}?view=node", agent.page());
-    // Each has its own window, since a tab in the background rests. They share the browser's six connections.
+    // Each has its own window, since a tab in the background polls seldom. They share the browser's six connections.
     let tab = stage.open("about:blank", DESKTOP)?;
     let mut windows = Vec::new();
     for _ in 0..8 {
@@ -69,5 +69,37 @@ pub(super) fn stale(stage: &Stage) -> Result<()> {
     let _agent = stage.start(&again)?;
     tab.shows("#timeline", "history begins here")?;
     tab.until("no mark is left", "!/Cannot read|does not answer/.test(document.body.innerText)")?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn hidden(stage: &Stage) -> Result<()> {
+    let mut agents = stage.cluster(&["watched", "other"])?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
+    tab.shows("#count-live", "2")?;
+    tab.hide()?;
+
+    agents.pop();
+    tab.until_within(DEATH, "the death", "document.hidden && document.title.startsWith('(1 dead) ')")?;
+    agents.pop();
+    tab.until("the agent's end", "document.hidden && document.title.startsWith('(no answer) ')")?;
+
+    tab.reveal()?;
+    tab.shows("#count-dead", "1")?;
+    tab.shows("#troubles-title", "The present state is unknown")?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn routes(stage: &Stage) -> Result<()> {
+    let mut agent = stage.start(&Launch::named("one"))?;
+    let tab = stage.open(&format!("{}?view=node", agent.page()), DESKTOP)?;
+    tab.shows("#setter", "Set")?;
+    for has_shared_keys in [true, false] {
+        let again = Launch { has_shared_keys, ..Launch::named("one").in_place_of(&agent)? };
+        drop(agent);
+        agent = stage.start(&again)?;
+        let is_right = format!("document.getElementById('shared').checkVisibility() === {has_shared_keys}");
+        tab.until("the shared keys follow the flag", &is_right)?;
+        tab.until("nothing fails", "!/Cannot read|does not answer/.test(document.body.innerText)")?;
+    }
     tab.has_nothing_wrong()
 }

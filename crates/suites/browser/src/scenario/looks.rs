@@ -57,3 +57,37 @@ fn look_at(tab: &Tab, view: &str, look: Look) -> Result<()> {
     )?;
     Ok(())
 }
+
+pub(super) fn columns(stage: &Stage) -> Result<()> {
+    const LABELS: [(&str, &str); 4] = [
+        ("topology.kubernetes.io/region", "eu-central-1"),
+        ("topology.kubernetes.io/zone", "eu-central-1b"),
+        ("node.kubernetes.io/instance-type", "m7g.2xlarge"),
+        ("app.kubernetes.io/managed-by", "Helm"),
+    ];
+    const IS_IN_SIGHT: &str = "document.querySelector('#heads th:last-child').getBoundingClientRect().right <= \
+                               document.getElementById('members').getBoundingClientRect().right";
+
+    let agents = stage.cluster(&["orders-7d9f8b6c5-x2k4p", "orders-7d9f8b6c5-q8w7e"])?;
+    for agent in &agents {
+        LABELS.iter().try_for_each(|(key, value)| agent.api.set(key, value))?;
+    }
+    let tab = stage.open(&format!("{}?view=members", agents[0].page()), DESKTOP)?;
+    tab.until("four columns", "document.querySelectorAll('#heads .key').length === 4")?;
+    stage.picture(&tab, "columns")?;
+    tab.holds("the last column is in sight", IS_IN_SIGHT)?;
+    tab.is_tidy(DESKTOP)?;
+
+    let many =
+        Vec::from_iter(LABELS.iter().flat_map(|(key, _)| ["", "-a", "-b", "-c"].map(|end| format!("{key}{end}"))));
+    tab.ask(&format!(
+        "const field = document.getElementById('columns'); field.value = {:?}; field.dispatchEvent(new Event('change'))",
+        many.join(",")
+    ))?;
+    tab.until("sixteen columns", "document.querySelectorAll('#heads .key').length === 16")?;
+    tab.ask("document.querySelector('#heads th:last-child button').focus()")?;
+    stage.picture(&tab, "columns-many")?;
+    tab.until("the table scrolls to its last column", IS_IN_SIGHT)?;
+    tab.is_tidy(DESKTOP)?;
+    tab.has_nothing_wrong()
+}

@@ -179,8 +179,46 @@ pub(super) fn read_only(stage: &Stage) -> Result<()> {
     tab.click("#other-token")?;
     tab.click("#asks-cancel")?;
     tab.shows("#link-text", "live")?;
+
+    tab.click("#other-token")?;
+    enter(&tab, "a-mistyped-token")?;
+    tab.shows("#asks-answer", "The token was rejected")?;
+    stage.picture(&tab, "second-token")?;
+    tab.holds("the buttons have their height", "document.getElementById('asks-cancel').offsetHeight < 60")?;
+    tab.click("#asks-cancel")?;
+    tab.until("the first token still works", "document.getElementById('link').dataset.link === 'up'")?;
+
     tab.click("#other-token")?;
     enter(&tab, TOKEN)?;
     tab.until("changes are offered", &format!("{offered} === 'Set,delete,Set'"))?;
+    tab.has_nothing_wrong()
+}
+
+pub(super) fn new_tab(stage: &Stage) -> Result<()> {
+    let agent = stage.start(&guarded())?;
+    let stranger = stage.start(&guarded())?;
+    let tab = stage.open("about:blank", DESKTOP)?;
+    let first = tab.add_window(&agent.page())?;
+    enter(&tab, TOKEN)?;
+    tab.shows("#count-live", "1")?;
+
+    tab.add_window(&stranger.page())?;
+    tab.until("another agent's page gets no token", ASKS)?;
+    tab.add_window(&format!("{}?member=guarded", agent.page()))?;
+    tab.shows("#subject-state", "It is live")?;
+    tab.holds("nothing is asked or kept", &format!("!{ASKS} && localStorage.length === 0 && document.cookie === ''"))?;
+
+    // A new token has to be entered only once.
+    let again = Launch { token: Some(NEXT_TOKEN.to_owned()), ..guarded().in_place_of(&agent)? };
+    drop(agent);
+    let _agent = stage.start(&again)?;
+    enter(&tab, NEXT_TOKEN)?;
+    tab.has_nothing_wrong()?;
+    tab.turn_to(&first)?;
+    tab.until(
+        "the first tab has it too",
+        &format!("sessionStorage.getItem('tidings-token') === '{NEXT_TOKEN}' && !{ASKS}"),
+    )?;
+    tab.shows("#link-text", "live")?;
     tab.has_nothing_wrong()
 }

@@ -81,6 +81,13 @@ impl<'a> Context<'a> {
         Some(format!("; this node was itself {} at about that time", trouble.cause.words().1))
     }
 
+    /// Says that nobody waits for the end of the open `rows`, as the end of a sentence.
+    fn given_up(&self, rows: &[&Row]) -> &'static str {
+        let mut open = rows.iter().filter(|row| row.is_open()).peekable();
+        let applies = open.peek().is_some() && open.all(|row| self.replaced.is_given_up(row));
+        if applies { "; no longer expected back" } else { "" }
+    }
+
     /// Says how long before the failures of a `group` all its instances were deployed, as the end of a sentence.
     fn deploy_before(&self, group: &Group<'_>) -> Option<String> {
         let (failed, at) = (BTreeSet::from_iter(group.iter().map(|entry| entry.subject)), group[0].from());
@@ -116,7 +123,9 @@ impl Incident {
         }
         let routine = group[0].cause.is_routine();
 
-        let lengths: Option<Vec<Millis>> = by_subject.values().map(|rows| time_away(rows, context.now)).collect();
+        let is_measured = |row: &&Row| !context.replaced.is_given_up(row);
+        let measured = by_subject.values().filter(|rows| rows.iter().all(is_measured));
+        let lengths: Option<Vec<Millis>> = measured.map(|rows| time_away(rows, context.now)).collect();
         let longest = match lengths {
             Some(lengths) if !routine || (rows.len() == 1 && !context.replaced.covers(rows[0])) => {
                 lengths.into_iter().max()
@@ -124,7 +133,9 @@ impl Incident {
             _ => None,
         };
         let length_ms = match longest {
-            Some(longest) if by_subject.len() > 1 => Some(longest.max(time_any_away(rows, context.now))),
+            Some(longest) if by_subject.len() > 1 => {
+                Some(longest.max(time_any_away(rows.iter().copied().filter(is_measured), context.now)))
+            }
             _ => longest,
         };
 
@@ -142,8 +153,8 @@ impl Incident {
             trouble_text(group, rows, &latest, each, context)
         };
 
-        let ongoing = rows.iter().any(|row| context.replaced.is_ongoing(row));
-        let until_ms = if ongoing { None } else { rows.iter().map(|row| row.changed_at()).max() };
+        let is_over = !rows.iter().any(|row| context.replaced.is_ongoing(row));
+        let until_ms = rows.iter().map(|row| row.changed_at()).max().filter(|_| is_over);
         Incident {
             at_ms: rows[0].from,
             text,
@@ -152,7 +163,7 @@ impl Incident {
             total: rows.len(),
             length_ms,
             until_ms,
-            ongoing,
+            ongoing: rows.iter().any(|row| context.replaced.is_ongoing(row) && is_measured(row)),
             absences: rows[rows.len() - count..].iter().map(|row| Absence::new(row, context)).collect(),
         }
     }
@@ -185,6 +196,7 @@ fn trouble_text(
         1 => text += "; 1 is not back",
         open => text += &format!("; {open} are not back"),
     }
+    text += context.given_up(latest);
     if subjects(group) > count {
         text += &format!(
             "; {} more{place} went away with {}",
@@ -205,17 +217,18 @@ impl Absence {
     fn new(row: &Row, context: &Context<'_>) -> Absence {
         let rows = &[row];
         let own_trouble = context.own_trouble(row);
+        let is_given_up = context.replaced.is_given_up(row);
         Absence {
             member: row.member.clone(),
             instance: row.instance.clone(),
             services: row.services.clone(),
             at_ms: row.from,
-            length_ms: time_away(rows, context.now),
-            ongoing: row.is_ongoing(),
+            length_ms: time_away(rows, context.now).filter(|_| !is_given_up),
+            ongoing: row.is_ongoing() && !is_given_up,
             times: row.times().into(),
             cause: common_cause(rows).words().0,
             own_trouble: own_trouble.is_some(),
-            text: text(rows, 1) + &own_trouble.unwrap_or_default(),
+            text: text(rows, 1) + context.given_up(rows) + &own_trouble.unwrap_or_default(),
         }
     }
 }
@@ -234,9 +247,9 @@ fn time_away(rows: &[&Row], now: Millis) -> Option<Millis> {
 }
 
 /// Returns the time that any of these rows covers. They are in order of time. A merged row has lost its times.
-fn time_any_away(rows: &[&Row], now: Millis) -> Millis {
+fn time_any_away<'a>(rows: impl Iterator<Item = &'a Row>, now: Millis) -> Millis {
     let (mut total, mut covered_until): (Millis, Millis) = (0, 0);
-    for row in rows.iter().filter(|row| row.repeats == 0) {
+    for row in rows.filter(|row| row.repeats == 0) {
         let end = row.from.saturating_add(row.length(now));
         total += end.saturating_sub(covered_until.max(row.from));
         covered_until = covered_until.max(end);

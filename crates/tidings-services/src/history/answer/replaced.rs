@@ -85,9 +85,23 @@ impl<'a> Replaced<'a> {
         self.record.is_last_stop(row)
     }
 
-    /// Returns whether an absence lasts, and somebody may be waiting for its end.
+    /// Returns whether an absence lasts, and no successor has taken over.
     pub(super) fn is_ongoing(&self, row: &Row) -> bool {
         row.is_ongoing() && !self.covers(row)
+    }
+
+    /// Returns whether an absence lasts, and somebody may be waiting for its end.
+    pub(super) fn is_awaited(&self, row: &Row) -> bool {
+        let record = self.record;
+        let is_meant = row.is_excused || (row.cause == Cause::Stopped && !record.is_named_in_loss(row));
+        self.is_ongoing(row) && (!is_meant || record.is_listed(&row.member))
+    }
+
+    /// Returns whether trouble was declared final, as by `forget`, so that its length says nothing.
+    pub(super) fn is_given_up(&self, row: &Row) -> bool {
+        // A forgotten member with a certificate stays listed.
+        let is_gone = || !self.record.is_listed(&row.member) || self.record.is_forgotten(&row.member);
+        row.is_ongoing() && row.is_excused && !row.cause.is_routine() && is_gone()
     }
 }
 

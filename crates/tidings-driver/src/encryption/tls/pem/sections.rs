@@ -19,7 +19,7 @@ pub(super) fn find(text: &str) -> Result<Vec<&str>, &'static str> {
     let mut previous_end = 0;
     for (start, _) in text.match_indices(BEGIN) {
         let gap = text.get(previous_end..start).ok_or(UNFINISHED)?;
-        let before_indent = gap.trim_end_matches(|c| c == BYTE_ORDER_MARK || c.is_whitespace() && !is_break(c));
+        let before_indent = gap.trim_end_matches(|c: char| c == BYTE_ORDER_MARK || c.is_whitespace() && !is_break(c));
         if !before_indent.is_empty() && !before_indent.ends_with(is_break) {
             continue;
         }

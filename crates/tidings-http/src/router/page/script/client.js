@@ -35,6 +35,15 @@ const urlOf = (path) => new URL(path.replace(/^\//, ""), BASE);
 /** @param {string} text */
 const segment = (text) => encodeURIComponent(text.toWellFormed());
 
+/**
+ * Encodes a name as a part of a path. Throws for `.` and `..`, which a browser would resolve, even if they are encoded.
+ * @param {string} name @param {string} command
+ */
+function pathPart(name, command) {
+  if (name === "." || name === "..") throw new Error(`browsers cannot send the name “${name}”; use the command \`${command}\``);
+  return segment(name);
+}
+
 /** Whether a text has the form of a token. With others, `fetch` may throw. @param {string} text */
 const isToken = (text) => /^[!-~]{1,4096}$/.test(text);
 

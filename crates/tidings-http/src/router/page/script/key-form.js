@@ -5,8 +5,6 @@ const EXPIRY_UNITS = new Map(Object.entries({ ms: 0.001, "": 1, s: 1, sec: 1, se
 const LONGEST_EXPIRY_S = 365 * 86400;
 
 class KeyForm {
-  /** The writes that are under way. A second press repeats none of them. */
-  #pending = new Set();
   #form;
   #key;
   #answer;
@@ -15,7 +13,7 @@ class KeyForm {
 
   /**
    * `prefix` begins the ids of its elements. `send` takes the end of a path, from the key on; `command` can do the same.
-   * @param {string} prefix @param {string} command @param {(path: string, options: RequestInit) => Promise<void>} send
+   * @param {string} prefix @param {string} command @param {(path: string, options: RequestInit, key: string) => Promise<void>} send
    */
   constructor(prefix, command, send) {
     this.#form = byIdAs(`${prefix}setter`, HTMLFormElement);
@@ -64,33 +62,28 @@ class KeyForm {
       return this.#say(`Not done: the expiry is “${brief(expiry, 40)}”. Write a time from 1ms to 365d, such as 30s, 5m or 1h 30m.`, "alarm");
     }
 
-    const isDone = await this.#write(key, seconds ? `?ttl_s=${seconds.toFixed(3)}` : "", { method: "PUT", body }, "set");
-    // The user may have begun to type the next key.
-    if (!isDone || String(this.#typed()) !== String(typed)) return;
+    // Before the answer, or the next key would be typed into this one's form, and get its expiry.
     this.#form.reset();
     this.#key.focus();
+    const isDone = await this.#write(key, seconds ? `?ttl_s=${seconds.toFixed(3)}` : "", { method: "PUT", body }, "set");
+    if (isDone || this.#typed().join("") !== "") return;
+    this.#form.querySelectorAll("input").forEach((field, i) => (field.value = typed[i]));
   }
 
   /** Returns whether it has made the change. @param {string} key @param {string} query @param {RequestInit} options @param {string} done */
   async #write(key, query, options, done) {
-    if (key === "." || key === "..") {
-      this.#say(`Browsers cannot send this key, because it looks like part of the path. Use the command \`${this.#command}\`.`, "alarm");
-      return false;
-    }
-    const write = JSON.stringify([key, query, options]);
-    if (this.#pending.has(write)) return false;
-
-    this.#pending.add(write);
+    const name = brief(key, 60) || "the empty key";
+    this.#say(`Sending ${name}…`, "");
     try {
-      await this.#send(segment(key) + query, options);
-      this.#say(`${brief(key, 60) || "the empty key"} is ${done}`, "");
+      await this.#send(pathPart(key, this.#command) + query, options, key);
+      // The refusal of an earlier write may have come meanwhile.
+      if (this.#answer.dataset.mood !== "alarm") this.#say(`${name} is ${done}`, "");
       return true;
     } catch (error) {
-      if (!(error instanceof Refused)) this.#say("The agent does not answer, so it is unknown whether the change was made.", "alarm");
-      else this.#say(`${error.code === "not-durable" ? "Done, but not stored" : "Not done"}: ${brief(error.message, 600)}`, "alarm");
+      const outcome = error instanceof Refused && error.code === "not-durable" ? "Done, but not stored" : "Not done";
+      if (error instanceof Silent) this.#say(`The agent does not answer, so it is unknown whether ${name} is ${done}.`, "alarm");
+      else this.#say(`${outcome}: ${name}: ${brief(asError(error).message, 600)}`, "alarm");
       return false;
-    } finally {
-      this.#pending.delete(write);
     }
   }
 
@@ -103,6 +96,8 @@ class KeyForm {
 
 /** Reads a time such as `30`, `30s` or `1h 30m`. Returns NaN if it is none. @param {string} text */
 function secondsOf(text) {
+  // As in the commands, since it may mean months.
+  if (/(?<![a-zA-Z])M(?![a-zA-Z])/.test(text)) return NaN;
   const terms = text.trim().toLowerCase().split(/(?<=[a-z])\s*(?=\d)/);
   return terms.reduce((sum, term) => {
     const [, number, unit] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/.exec(term) ?? ["", "", "?"];

@@ -72,7 +72,7 @@ class KeyTable {
 
     this.#rows = new Map(this.#list.of(found).map((entry) => {
       const row = this.#rows.get(entry.key) ?? new KeyRow(entry.key, () => this.#form.delete(entry.key));
-      row.show(entry, this.#form.isOffered && !entry.isInternal, isNews);
+      row.show(entry, this.#form.isOffered && !entry.isFixed, isNews);
       return [entry.key, row];
     }));
     arrange(this.#part("key-rows"), [...this.#rows.values()].map((row) => row.element));
@@ -89,6 +89,7 @@ class KeyRow {
   #shown = "";
   #value = new LongText(LONG_VALUE);
   #details = [make("td", "number"), make("td")];
+  #expiry = make("span", "expiry");
   #acts = make("td");
   #remover;
 
@@ -97,12 +98,14 @@ class KeyRow {
     const name = new LongText(LONG_KEY);
     name.show(key || "(empty)");
     this.#remover = removerOf(key, remove);
+    this.#value.cell.append(this.#expiry);
     this.element = make("tr", "", name.cell, this.#value.cell, ...this.#details, this.#acts);
     this.element.dataset.key = key;
   }
 
   /** @param {KeyEntry} entry @param {boolean} canDelete @param {boolean} isNews */
-  show({ value, details }, canDelete, isNews) {
+  show({ value, details, expiresAt }, canDelete, isNews) {
+    tell(this.#expiry, expiresAt === undefined ? "" : `expires in ${age(Math.max(0, expiresAt - performance.now()) / 1000)}`);
     arrange(this.#acts, canDelete ? [this.#remover] : []);
     // Compare more than the version, which restarts at 1 in a new run of the member.
     const shown = `${details.join(" ")} ${value}`;
@@ -120,7 +123,8 @@ class KeyRow {
 
 /** A cell with the start of a text, and a button for the rest. */
 class LongText {
-  cell = make("td");
+  #text = make("span");
+  cell = make("td", "", this.#text);
   #most;
 
   /** @param {number} most */
@@ -130,13 +134,13 @@ class LongText {
 
   /** @param {string} text */
   show(text) {
-    if (text.length <= this.#most) return this.cell.replaceChildren(make("bdi", "", visible(text)));
+    if (text.length <= this.#most) return this.#text.replaceChildren(make("bdi", "", visible(text)));
     const button = make("button", "", "show all");
     button.addEventListener("click", () => {
       this.#most = Infinity;
       this.show(text);
     });
-    this.cell.replaceChildren(make("bdi", "", `${visible(startOf(text, this.#most))}…`), " ", button);
+    this.#text.replaceChildren(make("bdi", "", `${visible(startOf(text, this.#most))}…`), " ", button);
   }
 }
 

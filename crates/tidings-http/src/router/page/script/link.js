@@ -1,5 +1,8 @@
 // The one place that knows whether the page is connected, locked or stale. It draws the lamp, the banner and the prompt.
 
+/** Data of this age is stale, even if no poll has failed. */
+const STALE_AFTER_MS = 10000;
+
 class Link {
   /** @type {"starting" | "up" | "down" | "locked"} */
   state = "starting";
@@ -9,7 +12,10 @@ class Link {
   #trouble = "";
   #downSince = 0;
   #retryAt = 0;
+  /** The token to return to if the agent rejects the one that the user has just entered. */
+  #former = "";
   #changed;
+  #retry;
 
   /**
    * `changed` follows each failure, and `retry` asks for a poll.
@@ -17,13 +23,27 @@ class Link {
    */
   constructor(changed, retry) {
     this.#changed = changed;
-    this.prompt = new Prompt(() => {
+    this.#retry = retry;
+    const entered = () => {
       this.#become("starting");
       retry();
+    };
+    this.prompt = new Prompt((token) => this.#use(token), entered);
+    this.tabs = new OtherTabs(() => this.state, (token) => {
+      this.#use(token);
+      this.prompt.close();
+      entered();
     });
     for (const id of ["unlock", "other-token"]) byId(id).addEventListener("click", () => this.prompt.open(""));
-    // A hidden tab does not poll.
-    document.addEventListener("visibilitychange", () => document.hidden && this.state === "up" && this.#become("starting"));
+
+    // Browsers slow a hidden tab down, and may freeze it.
+    document.addEventListener("freeze", () => this.state === "up" && this.#become("starting"));
+    document.addEventListener("visibilitychange", () => {
+      if (document.hidden) return;
+      const isStale = this.state === "up" && Date.now() - (this.seenAt ?? 0) > STALE_AFTER_MS;
+      this.#become(isStale ? "starting" : this.state);
+      retry();
+    });
     setInterval(() => this.state === "down" && this.#draw(), 1000);
   }
 
@@ -58,12 +78,28 @@ class Link {
     this.#become("down");
   }
 
+  /** Notes that the agent has accepted the stored token. @param {boolean} isReadToken */
+  accepted(isReadToken) {
+    this.isReadToken = isReadToken;
+    this.#former = "";
+  }
+
   /** Notes that the agent wants another token. @param {Error} error */
   lock(error) {
     if (this.state === "locked") return;
-    this.prompt.open(storedToken() ? `The token was rejected: ${error.message}` : "");
-    sessionStorage.removeItem(TOKEN_SLOT);
-    this.#become("locked");
+    const [rejected, former] = [storedToken(), this.#former];
+    this.#former = "";
+    this.tabs.rejected.add(rejected);
+    this.prompt.open(rejected ? `The token was rejected${former ? ", so the page keeps the former one" : ""}: ${error.message}` : "");
+    sessionStorage.setItem(TOKEN_SLOT, former);
+    if (former) this.#retry();
+    else this.#become("locked");
+  }
+
+  /** @param {string} token */
+  #use(token) {
+    if (token !== storedToken()) this.#former ||= storedToken();
+    sessionStorage.setItem(TOKEN_SLOT, token);
   }
 
   /** @param {Link["state"]} state */
@@ -95,13 +131,35 @@ class Link {
   }
 }
 
-/** The dialog that asks for a token, and stores it. A link from `tidings ui` answers it. */
+/** The page's other tabs in this browser. A new tab has an empty storage, so it asks them for the token, by posting `null`. */
+class OtherTabs {
+  /** The tokens that the agent has rejected, though a slow tab may still offer them. */
+  rejected = new Set();
+
+  /** @param {() => Link["state"]} state @param {(token: string) => void} offered */
+  constructor(state, offered) {
+    const channel = new BroadcastChannel(`${TOKEN_SLOT} ${BASE}`);
+    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a channel never leaves its origin
+    const post = (/** @type {string | null} */ token) => channel.postMessage(token);
+    channel.addEventListener("message", ({ data }) => {
+      // Only while the agent has its port: otherwise, another server's page may be asking.
+      if (data === null && state() === "up" && storedToken()) post(storedToken());
+      else if (typeof data === "string" && isToken(data) && !storedToken() && !this.rejected.has(data)) offered(data);
+    });
+    if (!storedToken()) post(null);
+    setInterval(() => state() === "locked" && post(null), 1000);
+  }
+}
+
+/** The dialog that asks for a token. A link from `tidings ui` answers it. */
 class Prompt {
   #dialog = byIdAs("asks", HTMLDialogElement);
   #field = byIdAs("token", HTMLInputElement);
+  #use;
 
-  /** @param {() => void} entered */
-  constructor(entered) {
+  /** `entered` follows `use`, except for the URL with which the page opens. @param {(token: string) => void} use @param {() => void} entered */
+  constructor(use, entered) {
+    this.#use = use;
     byId("asks-form").addEventListener("submit", (event) => {
       event.preventDefault();
       const token = this.#field.value.trim();
@@ -132,7 +190,11 @@ class Prompt {
 
   /** @param {string} token */
   #store(token) {
-    sessionStorage.setItem(TOKEN_SLOT, token);
+    this.#use(token);
+    this.close();
+  }
+
+  close() {
     this.#dialog.close();
   }
 

@@ -61,11 +61,13 @@ function choose(name) {
   }
 }
 
-/** Draws the view that the URL names. The others cost nothing meanwhile. */
+/** Draws the view that the URL names, unless the tab is hidden. The others cost nothing meanwhile. */
 function show() {
   const { present } = page;
   showTitle(present);
-  if (!present) return;
+  byId("nav-services").hidden = page.session !== null && !page.session.node.services;
+  byId("nav-history").hidden = page.session !== null && !page.session.node.history;
+  if (!present || document.hidden) return;
   const { seen } = present;
   const viewpoint = { self: seen.self, threshold: seen.stats.phi_threshold };
   showHead(present);
@@ -100,7 +102,7 @@ const listener = {
     show();
     showAbout(seen);
     showFigures(present);
-    if (route.shows("gossip")) picture.exchanged(exchangesOf(present), session().pace);
+    if (route.shows("gossip") && !document.hidden) picture.exchanged(exchangesOf(present), session().pace);
   },
 
   heard: (event) => log.heard(event),
@@ -111,7 +113,7 @@ const listener = {
 function showTitle(present) {
   const dead = present?.members.filter((member) => member.state === "dead" && !isSwitchedOff(member)).length;
   const trouble = dead ? `(${count(dead)} dead) ` : present?.problems.length ? "(!) " : "";
-  const mark = { down: "(no answer) ", locked: "(locked) ", starting: trouble, up: trouble }[link.state];
+  const mark = { down: "(no answer) ", locked: "(locked) ", starting: document.hidden && present ? "(paused) " : trouble, up: trouble }[link.state];
   document.title = `${mark}${route.title}${present ? ` · ${brief(present.seen.cluster_id, 40)}` : ""} · tidings`;
 }
 
@@ -207,10 +209,8 @@ function observe() {
   Object.assign(page, { present: null, before: null, chosen: "" });
   for (const part of [log, traffic, phi, picture, keys, sharedKeys, subject, views]) part.clear();
   timeline.reset();
-  link.reset();
-  byId("nav-services").hidden = !node.services;
-  byId("nav-history").hidden = !node.history;
   page.session = new Session(node, page.nodes.filter((other) => other !== node), link, listener);
+  link.reset();
   page.session.run();
 }
 

@@ -104,7 +104,7 @@ class Members {
     const keys = this.keys.length ? this.keys : this.#common;
     this.columns = [...BEFORE_KEYS, ...keys.map((key) => columnOf(key, keys === this.keys)), ...AFTER_KEYS];
     byId("heads").replaceChildren(...this.columns.map(({ by, head, kind }) => {
-      const button = make("button", "", head ?? by);
+      const button = make("button", "", ...(head ?? by).split(/(?<=[./])/).flatMap((part) => [part, make("wbr")]));
       button.type = "button";
       const cell = make("th", kind, button);
       cell.scope = "col";

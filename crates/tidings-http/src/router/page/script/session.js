@@ -7,6 +7,8 @@ const PACE_MS = 1000;
 const MANY_MEMBERS = 150;
 /** Maximum number of the page's other nodes whose exchanges are also polled. */
 const MAX_WITNESSES = 11;
+/** A hidden tab shows only its title. After some minutes, browsers may slow it to one poll a minute. */
+const HIDDEN_PACE_MS = 5000;
 const LONGEST_PAUSE_MS = 10000;
 /** Number of past events to load when the page opens. */
 const EARLIER_EVENTS = 50;
@@ -58,7 +60,7 @@ class Session {
     const token = storedToken();
     try {
       const { answer, isReadToken } = await request(`${this.node.api}${path}`, { ...options, signal: this.#end.signal });
-      if (token === storedToken()) this.link.isReadToken = isReadToken;
+      if (token === storedToken()) this.link.accepted(isReadToken);
       return answer;
     } catch (error) {
       if (needsToken(error) && token === storedToken()) this.link.lock(asError(error));
@@ -89,13 +91,14 @@ class Session {
         pause = retryPause(failures++);
         if (!needsToken(error)) this.link.failed(this.node.name, asError(error), pause);
       }
+      if (document.hidden) pause = Math.max(pause, HIDDEN_PACE_MS);
       await Promise.all([pauseFor(PACE_MS / 4), Promise.race([pauseFor(pause), hurried])]);
-      if (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
     }
   }
 
   /** @returns {Promise<Seen>} */
   async #look() {
+    await this.#describe();
     const others = this.witnesses.slice(1).filter(({ name }) => !this.#absent.has(name)).map((node) => this.#exchanges(node).catch(() => []));
     /** @type {Promise<MemberList>} */
     const listed = this.request(`/v1/members?problems=true&api=${segment(this.#location)}${this.listener.query()}`);
@@ -110,6 +113,15 @@ class Session {
     this.#absent = new Set(list.members.filter(({ state }) => state !== "live").map(({ name }) => name));
     for (const { name, state } of list.members) if (state === "live") this.#absent.delete(name);
     return { ...list, services, ongoing, stats, exchanges: exchanges.flat() };
+  }
+
+  /** Reads which routes the node has. It may have restarted with others, even between two polls. */
+  async #describe() {
+    if (this.link.state === "locked") return;
+    /** @type {PageNode[]} */
+    const nodes = (await request("page.json", { signal: this.#end.signal })).answer.nodes;
+    const { read_only, services, shared, history } = nodes.find(({ api }) => api === this.node.api) ?? this.node;
+    Object.assign(this.node, { read_only, services, shared, history });
   }
 
   /** Fetches a node's exchanges since the last poll. @param {PageNode} node */

@@ -29,7 +29,7 @@ class SharedKeys {
   show({ sequence }) {
     const session = this.#session();
     byId("shared").hidden = !session.node.shared;
-    if (!session.node.shared) return;
+    if (!session.node.shared) return this.clear();
     this.#form.isOffered = session.isWritable;
     this.#reading.update("", `${sequence} ${this.#writes} ${every(SHARED_PACE_MS)}`, () => session.request("/v1/shared"));
     this.#table.show(this.#reading, sharedEntries);

@@ -61,7 +61,7 @@ class Subject {
     /** @param {Service} service */
     const read = async (service) => {
       /** @type {ListedInstance[]} */
-      const instances = (await session.request(`/v1/services/${segment(service.name)}`)).instances;
+      const instances = (await session.request(`/v1/services/${pathPart(service.name, "tidings services")}`)).instances;
       return instances.map((instance) => present.instance(service.name, instance));
     };
     this.#reading.update(`${view} ${name}`, `${present.seen.problems.now_ms} ${services.length}`, async () => {

@@ -10,10 +10,13 @@ const UNSEEN = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b
 // Joiners are spelling in Arabic and Indic scripts, and in emoji. Elsewhere, they only make two names look alike.
 const STRAY_JOINER = /(?<![[\p{L}\p{M}\p{Extended_Pictographic}\p{Emoji_Modifier}]--[\p{sc=Latin}\p{sc=Greek}\p{sc=Cyrillic}]])\p{Join_Control}/v;
 const ESCAPED = new RegExp(`${UNSEEN.source}|${STRAY_JOINER.source}`, "gv");
+// No language stacks more than four marks on a letter. More of them would be drawn over other lines.
+const STACKED = /((?:[\p{Mn}\p{Me}]\p{Cf}*){4})([\p{Mn}\p{Me}][\p{Mn}\p{Me}\p{Cf}]*)/gv;
 
 /** @param {string} text */
 function visible(text) {
-  return text.replace(ESCAPED, (c) => `⟨U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}⟩`);
+  const escaped = text.replace(ESCAPED, (c) => `⟨U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}⟩`);
+  return escaped.replace(STACKED, (_, kept, rest) => `${kept}⟨${plural([...rest].length, "more mark")}⟩`);
 }
 
 /** Returns at most `most` code units from the start of a text, and never a part of a character. @param {string} text @param {number} most */

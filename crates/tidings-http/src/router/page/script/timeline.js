@@ -59,6 +59,8 @@ class Timeline {
     if (!session.node.history) return this.#draw("This node keeps no history.");
 
     const filters = view === "overview" ? [["trouble", "true"]] : [...parameters].filter(([name]) => HISTORY_FILTERS.includes(name));
+    // What the user types may be a part of a name, as in the search for members.
+    if (view === "history") filters.push(["exact", "false"]);
     const query = new URLSearchParams([["limit", `${INCIDENTS_PER_PAGE[view]}`], ...filters, ...(this.#before ? [["before_ms", `${this.#before}`]] : [])]);
     const path = `/v1/history?${query}`;
     this.#reading.update(path, every(HISTORY_PACE_MS), () => session.request(path));

@@ -97,7 +97,7 @@ interface Comparison {
   left_out: number;
 }
 
-type KeyValues = Record<string, { value: string; version: number; status: string }>;
+type KeyValues = Record<string, { value: string; version: number; status: string; ttl_s?: number }>;
 type SharedValues = Record<string, { value: string; stamp: number | string }>;
 
 /** A server-sent event. A keep-alive has an id, but no data. */
@@ -149,7 +149,17 @@ interface Upkeep<Item> { identify?(item: Item): unknown; tick?(child: HTMLElemen
 interface Viewpoint { self: string; threshold: number }
 
 /** A row of a key table. `details` are the texts of the two columns after the value. */
-interface KeyEntry { key: string; value: string; details: string[]; isInternal?: boolean }
+interface KeyEntry {
+  key: string;
+  value: string;
+  details: string[];
+  /** By the clock of `performance.now`. */
+  expiresAt?: number;
+  /** It is folded away. */
+  isInternal?: boolean;
+  /** It cannot be deleted. */
+  isFixed?: boolean;
+}
 
 interface LogEntry { isKey: boolean; isAlways: boolean; element: HTMLElement }
 

@@ -3,7 +3,7 @@
 # The Python package as its users build and install it, beside the real aiocluster.
 step_python() {
     local interpreter older requirements=crates/tidings-python/tests/requirements.txt environment=$target/python wheel
-    older=$(python_since 11) && interpreter=$(python_since 13) ||
+    older=$(TIDINGS_PYTHON=python3.11 python_since 11) && interpreter=$(python_since 13) ||
         fail "aiocluster needs Python 3.13 or later; install it, or name one with TIDINGS_PYTHON"
     rm -rf "$environment"
     run "$interpreter" -m venv "$environment"

@@ -41,7 +41,8 @@ step_wheel() {
     local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1 CARGO_TARGET_DIR=$target
     # Zig links against an older glibc than this machine has.
     run pip install --quiet auditwheel==6.8.2 maturin==1.17.3 ziglang==0.17.1
-    run maturin build --locked --release --zig --compatibility "$policy" --manifest-path "$python" --out "$target/wheels"
+    run maturin build --locked --release --zig --compatibility "$policy" --interpreter python \
+        --manifest-path "$python" --out "$target/wheels"
     wheel=$(echo "$target"/wheels/tidings-*.whl)
     run auditwheel show "$wheel" | tee "$environment/audit"
     tr '\n' ' ' <"$environment/audit" | grep -q "consistent with the *following platform tag: *\"${policy}_" ||

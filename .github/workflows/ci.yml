@@ -40,7 +40,10 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
+          # The oldest version that the package supports, and the latest, which becomes the default.
+          python-version: |
+            3.11
+            3.15
       - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update --component clippy,rustfmt
       # The tests run without privileges, as the owner of root's files.
       - run: sudo chmod o+x "$HOME" && sudo chown -R root . "$HOME/.cargo"

@@ -58,7 +58,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           environment-name: python
-          create-args: python=3.13
+          create-args: python=3.15
           init-shell: none
       - run: .ci/run "$STEP"
         env:

@@ -151,7 +151,7 @@ def test_hypercorn_with_a_worker_process_does_not_drain(host: Host) -> None:
     assert not answers_once_unlisted(host, HYPERCORN.replace("--workers 0", "--workers 1"))
 
 
-@pytest.mark.parametrize("command", [it for it in COMMANDS if it.startswith("uvicorn")])
+@pytest.mark.parametrize("command", [it for it in COMMANDS if it.startswith(("uvicorn", "hypercorn"))])
 def test_open_stream_does_not_keep_a_worker_from_leaving(host: Host, command: str) -> None:
     host.append("asgi.py", ENDLESS_STREAM)
     host.serve(command)

@@ -45,7 +45,8 @@ type Cluster = tidings_driver::Cluster<Runtime>;
 type Builder = tidings_driver::Builder<Runtime>;
 
 /// The module `tidings._native`.
-#[pyo3::pymodule]
+// A fork must not happen while another thread holds a lock, which for some locks only the GIL ensures.
+#[pyo3::pymodule(gil_used = true)]
 mod _native {
     #[pymodule_export]
     use super::background::join_threads;

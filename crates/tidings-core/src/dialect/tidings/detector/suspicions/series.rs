@@ -29,7 +29,6 @@ pub(crate) struct ProbeSeries {
     failed_at: Instant,
     evidence: f64,
     /// The number of failed probes, for the log.
-    #[cfg_attr(feature = "record", serde(skip))]
     failures: u16,
     /// The nodes whose probes have failed. The default hash stands for this node.
     paths: BTreeSet<NodeHash>,

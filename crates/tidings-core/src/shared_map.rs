@@ -5,6 +5,7 @@
 
 mod error;
 pub(crate) mod host;
+mod leave;
 pub(crate) mod replica;
 mod stats;
 
@@ -15,6 +16,8 @@ use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
+use crate::basics::compact;
+use crate::basics::id::Address;
 use crate::basics::map_names::{MARKER_KEY, WRITE_PREFIX, marker, parse_marker};
 use crate::basics::time::Instant;
 use crate::knowledge::confirmation::MAX_COPIES;
@@ -23,9 +26,11 @@ use crate::state::Lifetime;
 use crate::status::event::EventKind;
 use crate::status::snapshot::{Liveness, Member};
 use host::{MapHost, check_dialect};
+use leave::{Leave, Step};
 use replica::{Output, REUSE_AFTER, Replica};
 
 pub use error::{MapError, SharedLimit};
+pub use leave::MapHandover;
 pub use replica::{SharedChange, SharedEntry};
 pub use stats::SharedStats;
 
@@ -44,6 +49,27 @@ pub struct MapParticipant {
     pub replica: Replica,
     is_marker_outdated: bool,
     copied: VecDeque<CopiesId>,
+    leave: Option<Leave>,
+    /// What the next flush does for the leave.
+    step: Option<Step>,
+}
+
+/// What a node knows of its cluster. Read it before handling the node's events, since those bring the markers.
+#[derive(Clone, Copy, Debug)]
+pub struct Readiness {
+    /// Whether the node is synced, and can send the participants messages.
+    can_open: bool,
+    /// Whether the node is still learning of members. The first node is synced all the same.
+    is_catching_up: bool,
+}
+
+impl Readiness {
+    /// Reads the node's present state.
+    #[must_use]
+    pub fn of(node: &Node) -> Readiness {
+        let can_open = node.is_synced() && check_dialect(node).is_ok();
+        Readiness { can_open, is_catching_up: !node.knowledge().catch_up.is_done() }
+    }
 }
 
 impl MapParticipant {
@@ -77,11 +103,22 @@ impl MapParticipant {
         self.replica.entries()
     }
 
-    /// The saved values that the map has left out, in order of key. They are older than thousands of deletions that this
-    /// node has missed, and no peer has them, so they may have been deleted. Set or delete a key to take it off this list.
+    /// The values that the map has left out, in order of key. Set or delete a key to take it off this list.
+    ///
+    /// - Values that this node wrote before it had met any participant, if the cluster had another for the key.
+    /// - Values that may have been deleted: they are older than thousands of deletions that this node has missed while it
+    ///   was down or cut off, and its peers lack them.
     #[must_use]
     pub fn set_aside(&self) -> Vec<SharedEntry> {
-        self.replica.set_aside().cloned().collect()
+        let mut values = Vec::from_iter(self.replica.written_alone().chain(self.replica.set_aside()).cloned());
+        compact::sort_by(&mut values, |one, other| one.key.cmp(&other.key));
+        values
+    }
+
+    /// What has become of the entries, once a [leaving](Node::leave) node has begun to notify its peers.
+    #[must_use]
+    pub fn handover(&self) -> Option<MapHandover> {
+        self.leave.as_ref()?.outcome
     }
 
     /// The map's size and counters.
@@ -104,7 +141,13 @@ impl MapParticipant {
     /// Creates an empty map for a node that has published its marker.
     #[must_use]
     pub fn new(node: &Node) -> MapParticipant {
-        MapParticipant { replica: Replica::new(node.id(), &[]), is_marker_outdated: false, copied: VecDeque::new() }
+        MapParticipant {
+            replica: Replica::new(node.id(), &[]),
+            is_marker_outdated: false,
+            copied: VecDeque::new(),
+            leave: None,
+            step: None,
+        }
     }
 
     /// Handles an event of the node, which may have moved on since.
@@ -136,16 +179,35 @@ impl MapParticipant {
         self.replica.spread_soon(now);
     }
 
-    /// Returns whether the node knows the participants, and can send them messages.
-    #[must_use]
-    pub fn can_open(node: &Node) -> bool {
-        node.is_synced() && check_dialect(node).is_ok()
+    /// Does what is due. All events from before `readiness` was read must have been handled.
+    pub fn handle_timeout(&mut self, now: Instant, readiness: Readiness) {
+        self.replica.set_synced(now, readiness.can_open);
+        self.replica.set_catching_up(readiness.is_catching_up);
+        self.replica.handle_timeout(now);
+        self.advance_leave(now);
     }
 
-    /// Does what is due. All events from before `can_open` was read must have been handled, since they bring the markers.
-    pub fn handle_timeout(&mut self, now: Instant, can_open: bool) {
-        self.replica.set_synced(now, can_open);
-        self.replica.handle_timeout(now);
+    /// Returns when to call [`handle_timeout`](MapParticipant::handle_timeout) if no input comes first.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Instant {
+        let due = self.replica.poll_timeout();
+        self.leave.as_ref().and_then(Leave::next_due).map_or(due, |of_leave| of_leave.min(due))
+    }
+
+    /// Hands the entries over, and then makes the node leave, so that both fit into `timeout`. Further calls do nothing.
+    pub fn leave(&mut self, node: &Node, now: Instant, timeout: Duration) {
+        if self.leave.is_none() {
+            let has_seeds = !node.knowledge().catch_up.is_first() && !other_seeds(node).is_empty();
+            self.leave = Some(Leave::new(now, timeout, has_seeds || self.stats().participants > 1));
+            self.replica.begin_handover();
+            self.advance_leave(now);
+        }
+    }
+
+    fn advance_leave(&mut self, now: Instant) {
+        if let Some((leave, handover)) = self.leave.as_mut().zip(self.replica.handover()) {
+            self.step = leave.advance(now, handover).or(self.step);
+        }
     }
 
     /// Stops waiting for keepers that are live, but have failed every dial of this node. Call it after `handle_timeout`.
@@ -169,7 +231,7 @@ impl MapParticipant {
         value: Option<&str>,
         stamp: Option<u64>,
     ) -> Result<SharedEntry, MapError> {
-        if host.node().knowledge().own.has_left() {
+        if self.leave.is_some() || host.node().is_leaving() {
             return Err(MapError::Stopped);
         }
         if !self.is_open() {
@@ -209,7 +271,7 @@ impl MapParticipant {
     /// Returns whether [`flush`](MapParticipant::flush) has anything to do.
     #[must_use]
     pub fn needs_flush(&self) -> bool {
-        self.is_marker_outdated || self.replica.has_outputs()
+        self.is_marker_outdated || self.replica.has_outputs() || self.step.is_some()
     }
 
     /// Sends and publishes what the inputs have caused.
@@ -234,6 +296,12 @@ impl MapParticipant {
             // A node that has left needs no marker.
             let _ = host.set(now, MARKER_KEY, marker(self.is_open()), Lifetime::Forever);
         }
+
+        match self.step.take() {
+            Some(Step::DialSeeds) => other_seeds(host.node()).iter().for_each(|seed| host.dial(now, seed)),
+            Some(Step::SayFarewell) => host.leave(now),
+            None => {}
+        }
     }
 
     fn update_member(&mut self, node: &Node, now: Instant, name: &str) {
@@ -244,9 +312,16 @@ impl MapParticipant {
             // The application may have changed the marker.
             self.is_marker_outdated |= is_open != Some(self.is_open());
         } else if let Some((member, is_open)) = member.zip(is_open) {
+            if let Some(leave) = self.leave.as_mut().filter(|_| !self.replica.has_participant(&member.id)) {
+                leave.note_progress(now);
+            }
             self.replica.insert_participant(&member.id, is_open);
         } else {
             self.replica.remove_participant(name);
         }
     }
+}
+
+fn other_seeds(node: &Node) -> Vec<Address> {
+    node.seeds().iter().filter(|seed| *seed != node.id().gossip_advertise_addr()).cloned().collect()
 }

@@ -467,8 +467,8 @@ impl<R> Cluster<R> {
     /// This takes at most the builder's `leave_timeout` plus its `shutdown_timeout`. If you drop the future, the node
     /// has left but keeps running until it is shut down or its last handle is dropped.
     ///
-    /// A participant in the [`SharedMap`] first waits until one that stays has its entries. It gives up after a second
-    /// without an answer.
+    /// A participant in the [`SharedMap`] first waits until one that stays has its entries. It waits while that makes
+    /// progress, and gives up after a second without any. [`LeaveReport::shared_map`] has the result.
     ///
     /// Once peers are notified, open exchanges get `detection.probe_timeout` (500 ms) to finish.
     pub async fn leave(&self) -> LeaveReport {
@@ -483,7 +483,7 @@ impl<R> Cluster<R> {
             if is_first_call {
                 let _departure = Departure(shared);
                 if let Some(map) = &self.handle.map {
-                    map.hand_over().await;
+                    map.leave().await;
                 }
             }
             let finished = or(shared.lifecycle.left.wait(), shared.lifecycle.stopping.wait());
@@ -493,7 +493,8 @@ impl<R> Cluster<R> {
         let farewell = shared.lifecycle.farewell.get().copied();
         let shutdown = self.shutdown().await;
         let timed_out = farewell.is_none_or(|farewell| farewell.missing > 0);
-        LeaveReport { notified: farewell.map_or(0, |farewell| farewell.notified), timed_out, shutdown }
+        let shared_map = self.handle.map.as_ref().map(SharedMap::handover);
+        LeaveReport { notified: farewell.map_or(0, |farewell| farewell.notified), timed_out, shared_map, shutdown }
     }
 
     /// Stops the node without a farewell, so peers declare it dead some seconds later.

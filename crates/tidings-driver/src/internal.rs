@@ -28,7 +28,8 @@ pub use crate::encryption::tls::pem::{Purpose, authorities_in};
 pub use crate::files::{PUBLIC_ADVICE, is_public, read_text, replace_file, state_dir};
 pub use crate::identity::Identity;
 pub use crate::map::{
-    adopt_entries, has_refused_saved, is_map_held, oldest_deletion_age, release_map, restore_map, take_set_aside,
+    adopt_entries, has_refused_saved, is_map_alone, is_map_cut_short, is_map_held, oldest_deletion_age, release_map,
+    restore_map, take_set_aside, take_written_alone,
 };
 pub use crate::node::congestion::LASTING_THROTTLE;
 pub use crate::node::refusals::RefusedName;

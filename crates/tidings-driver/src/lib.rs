@@ -96,8 +96,9 @@ pub use tidings_core::JsonError;
 pub use tidings_core::{
     Address, Batch, Config, ConfigError, Conflict, Contact, DetectionConfig, DialFailure, DialRule, Dialect, Event,
     EventKind, Evidence, FailureDetectorConfig, ForgetError, KeptOut, Lifetime, Limit, Limits, Liveness, MAX_COPIES,
-    Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, ReportedSettings, Run, SetError,
-    SettingsRange, SharedChange, SharedEntry, SharedLimit, SharedStats, Snapshot, Stats, ValueStatus, VersionedValue,
+    MapHandover, Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, ReportedSettings, Run,
+    SetError, SettingsRange, SharedChange, SharedEntry, SharedLimit, SharedStats, Snapshot, Stats, ValueStatus,
+    VersionedValue,
 };
 
 /// The version of rustls that [`Tls::from_configs`] accepts.

@@ -94,9 +94,11 @@ impl SharedMap {
         self.participation.view.load().entries()
     }
 
-    /// The [restored](crate::Builder::restore_shared_map) values that the map has left out when it opened, in order of key.
-    /// They are older than thousands of deletions that this node has missed, and no peer has them. So either they were
-    /// deleted, or only this node had them.
+    /// The values that the map has left out, in order of key:
+    ///
+    /// - Values that this node wrote before it had met any participant, if the cluster had another for the key.
+    /// - Values that may have been deleted: they are older than thousands of deletions that this node has missed while it
+    ///   was [down](crate::Builder::restore_shared_map) or cut off, and its peers lack them.
     ///
     /// [`set`](SharedMap::set) such a key to restore it, or [`delete`](SharedMap::delete) it. Until then, the node warns
     /// with `shared-set-aside`. [`entries`](SharedMap::entries) does not include these values.
@@ -112,6 +114,9 @@ impl SharedMap {
 
     /// Sets a key, and returns the entry for [`wait_for_copies`](SharedMap::wait_for_copies). Its stamp is the wall clock
     /// in milliseconds, raised above the key's last stamp. So it replaces what this node has seen, whatever the clocks say.
+    ///
+    /// Until this node has met another participant, its writes replace nothing in a cluster that it meets later. See
+    /// [`set_aside`](SharedMap::set_aside).
     ///
     /// # Errors
     ///
@@ -170,7 +175,25 @@ pub fn adopt_entries(map: &SharedMap, entries: &[SharedEntry]) {
     map.participation.flush(&map.node, &mut state);
 }
 
-/// Returns the values that were set aside, and leaves them to the agent's disk.
+/// Returns the values that were written alone and have lost to the cluster's, and leaves them to the agent's disk.
+#[must_use]
+pub fn take_written_alone(map: &SharedMap) -> Vec<SharedEntry> {
+    map.participation.lock().map.replica.take_written_alone()
+}
+
+/// Returns whether the node has never met a participant, so that its entries must replace none of a cluster's.
+#[must_use]
+pub fn is_map_alone(map: &SharedMap) -> bool {
+    map.participation.lock().map.replica.is_alone()
+}
+
+/// Returns whether the map stays closed because the participants from which it was fetching have gone.
+#[must_use]
+pub fn is_map_cut_short(map: &SharedMap) -> bool {
+    map.participation.lock().map.replica.is_cut_short()
+}
+
+/// Returns the values that may have been deleted, and leaves them to the agent's disk.
 #[must_use]
 pub fn take_set_aside(map: &SharedMap) -> Vec<SharedEntry> {
     map.participation.lock().map.replica.take_set_aside()

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use tidings_driver::{SharedEntry, SharedMap, internal};
+use tidings_driver::{MapHandover, SharedEntry, SharedMap, internal};
 use tidings_sim::runtime::Sim;
 
 use super::pods::Pods;
-use super::{MINUTE, SECOND};
+use super::{MINUTE, SECOND, with_bandwidth};
 
 /// Participants with the seeds `a` and `b`.
 struct Site {
@@ -211,5 +211,33 @@ fn map_delays_a_leave_by_at_most_a_second() {
             site.leave("a")
         });
         assert!(with_entries <= without + allowed, "{with_entries:?} instead of {without:?}");
+    }
+}
+
+#[test]
+fn replacement_on_a_thin_link_gets_the_whole_map_or_keeps_it_closed() {
+    for (leave_timeout, is_in_time) in [(20 * SECOND, true), (4 * SECOND, false)] {
+        let mut site = Site::new(1);
+        site.pods.start(&mut site.sim, "a", move |builder| builder.shared_map(true).leave_timeout(leave_timeout));
+        let old = site.opened("a");
+        (0..64).for_each(|number| drop(old.set(&number.to_string(), &"v".repeat(16_000)).unwrap()));
+        site.sim.run_for(2 * MINUTE);
+
+        site.sim.set_links(with_bandwidth(250_000));
+        site.start("new", &[]);
+        let node = site.pods.node("a");
+        site.sim.run_until(MINUTE, || node.live_nodes().len() == 2);
+        let report = site.sim.block_on(MINUTE, async move { node.leave().await });
+        site.sim.run_for(2 * MINUTE);
+
+        let new = site.pods.node("new").shared_map().unwrap();
+        assert_eq!((new.is_open(), new.stats().values == 64), (is_in_time, is_in_time));
+        assert!(!report.timed_out);
+        let handover = if is_in_time { MapHandover::Complete } else { MapHandover::Unfinished };
+        assert_eq!(report.shared_map, Some(handover));
+
+        // The old one's saved entries end the wait.
+        site.start("b", &old.entries());
+        assert_eq!(site.opened("new").stats().values, 64);
     }
 }

@@ -33,7 +33,7 @@ use std::sync::Arc;
 
 use tidings_http::internal::{AgentOptions, catalogue_of, history_of, is_this_machine, open_to_all};
 use tidings_http::{Api, ApiBuilder, Token};
-use tidings_tokio::{Cluster, Tokio};
+use tidings_tokio::{Cluster, MapHandover, Tokio};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Notify, oneshot};
 use tokio::task::JoinSet;
@@ -56,7 +56,8 @@ use crate::stop::Stop;
 
 /// The exit code for invalid settings, the same as for invalid flags.
 const USAGE: u8 = 2;
-/// The exit code if the agent stopped before it had notified enough peers, which may then report it as dead.
+/// The exit code if the agent stopped before it had notified enough peers, which may then report it as dead, or
+/// before its successor had all shared keys.
 const NO_GOODBYE: u8 = 3;
 
 /// Runs the agent until a signal or the API stops it, then leaves the cluster.
@@ -214,7 +215,11 @@ async fn run_node(
             if report.timed_out {
                 warn!("could not notify enough peers; they may report this node as dead");
             }
-            !report.timed_out
+            let is_unfinished = report.shared_map == Some(MapHandover::Unfinished);
+            if is_unfinished {
+                error!("could not hand over all shared keys within leave_timeout; raise that, and start this agent again");
+            }
+            !report.timed_out && !is_unfinished
         }
         () = stop.asked_again() => {
             warn!("second signal: stopping without notifying peers");

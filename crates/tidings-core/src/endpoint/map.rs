@@ -13,16 +13,19 @@ use core::time::Duration;
 
 use super::{Endpoint, Output};
 use crate::basics::error::ConfigError;
-use crate::basics::id::NodeId;
+use crate::basics::id::{Address, NodeId};
 use crate::basics::map_names::{MARKER_KEY, marker};
 use crate::basics::time::Instant;
 use crate::messages::{Message, MessageError, MessageId, Response};
 use crate::node::Node;
 use crate::shared_map::host::{MIN_PAYLOAD_SIZE, MapHost, Obstacle, check_start, take_messages};
 use crate::shared_map::replica::View;
-use crate::shared_map::{CopiesId, MapError, MapParticipant, SharedChange, SharedEntry};
+use crate::shared_map::{CopiesId, MapError, MapParticipant, Readiness, SharedChange, SharedEntry};
 use crate::state::{Lifetime, SetError};
 use crate::status::event::Event;
+
+/// How long a leave may take, for the purposes of handing the map over. The async driver has the same default.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// # The shared map
 ///
@@ -198,7 +201,10 @@ impl EndpointMap {
     /// Does what is due, once the node's events are drained. Returns whether the node may have new outputs.
     pub(super) fn advance(&mut self, node: &mut Node, now: Instant) -> bool {
         let now = node.caller_clock_mut().observe(now);
-        self.participant.handle_timeout(now, MapParticipant::can_open(node));
+        if node.is_leaving() {
+            self.participant.leave(node, now, LEAVE_TIMEOUT);
+        }
+        self.participant.handle_timeout(now, Readiness::of(node));
         self.participant.skip_unreachable(node, now);
         let needs_flush = self.participant.needs_flush();
         self.participant.flush(&mut EndpointHost { node, sending: &mut self.sending }, now);
@@ -225,7 +231,7 @@ impl EndpointMap {
 
     /// Returns the next deadline in the node's time.
     pub(super) fn poll_timeout(&self) -> Instant {
-        self.participant.replica.poll_timeout()
+        self.participant.poll_timeout()
     }
 }
 
@@ -258,5 +264,13 @@ impl MapHost for EndpointHost<'_> {
     fn receive(&mut self, now: Instant) -> Option<Message> {
         let at = self.node.advance_time(now);
         self.node.receive_at(at)
+    }
+
+    fn dial(&mut self, now: Instant, address: &Address) {
+        let _ = self.node.dial(self.node.caller_clock().caller_time(now), address);
+    }
+
+    fn leave(&mut self, now: Instant) {
+        self.node.say_farewell(self.node.caller_clock().caller_time(now));
     }
 }

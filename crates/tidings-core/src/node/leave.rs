@@ -20,7 +20,25 @@ impl Node {
     /// answer, and at the latest after four rounds or 4 s, whichever is longer. Among more than five nodes that speak
     /// [`Dialect::Tidings`](crate::Dialect), that includes up to 1 s in which the farewell spreads. Keep driving the node
     /// until then, and stop it afterwards. Further calls have no effect.
+    ///
+    /// With the [shared map](crate::Endpoint::enable_shared_map), the node first waits until a participant that stays has
+    /// its entries: for up to 4 s, or about a second if nobody answers. [`handover`](crate::MapParticipant::handover) has
+    /// the result.
     pub fn leave(&mut self, now: Instant) {
+        // Only an endpoint reserves these keys. Its map then notices the wish, and says the farewell.
+        if self.knowledge.own.reserves_map_keys {
+            self.awaits_handover = true;
+        } else {
+            self.say_farewell(now);
+        }
+    }
+
+    /// Returns whether [`Node::leave`] was called.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.awaits_handover || self.knowledge.own.has_left()
+    }
+
+    pub(crate) fn say_farewell(&mut self, now: Instant) {
         self.input(now, |node, at| {
             if node.knowledge.own.has_left() {
                 return;

@@ -391,6 +391,14 @@ impl MapHost for Recorder {
     fn receive(&mut self, now: Instant) -> Option<Message> {
         Recorder::receive(self, now)
     }
+
+    fn dial(&mut self, now: Instant, address: &Address) {
+        let _ = Recorder::dial(self, now, address);
+    }
+
+    fn leave(&mut self, now: Instant) {
+        Recorder::leave(self, now);
+    }
 }
 
 impl Log {

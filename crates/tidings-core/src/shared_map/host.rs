@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::iter;
 
 use super::{MapError, SharedEntry};
-use crate::basics::id::NodeId;
+use crate::basics::id::{Address, NodeId};
 use crate::basics::time::Instant;
 use crate::config::Dialect;
 use crate::messages::{Message, MessageError, MessageId};
@@ -25,6 +25,10 @@ pub trait MapHost {
     fn send(&mut self, now: Instant, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError>;
     /// See [`Node::receive`].
     fn receive(&mut self, now: Instant) -> Option<Message>;
+    /// See [`Node::dial`]. A failure need not be reported.
+    fn dial(&mut self, now: Instant, address: &Address);
+    /// Notifies the peers, as [`Node::leave`] does without a map.
+    fn leave(&mut self, now: Instant);
 }
 
 // The trait is in `internal`. An implementation has no name to list there, so it is hidden here.
@@ -44,6 +48,14 @@ impl MapHost for Node {
 
     fn receive(&mut self, now: Instant) -> Option<Message> {
         Node::receive(self, now)
+    }
+
+    fn dial(&mut self, now: Instant, address: &Address) {
+        let _ = Node::dial(self, now, address);
+    }
+
+    fn leave(&mut self, now: Instant) {
+        self.say_farewell(now);
     }
 }
 

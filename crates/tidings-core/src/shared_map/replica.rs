@@ -9,10 +9,12 @@
 mod copies;
 mod entry;
 mod handover;
+mod lone;
 mod opening;
 mod participants;
 mod published;
 mod pulls;
+mod reunion;
 mod saved;
 mod slots;
 mod table;
@@ -31,16 +33,18 @@ use super::stats::SharedStats;
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
 use copies::Confirmation;
-use handover::Handover;
+use lone::Lone;
 use opening::Opening;
 use participants::Participants;
 use published::DeferredValues;
 use pulls::Pull;
+use reunion::Reunions;
 use slots::Slots;
 use table::{Merged, Table};
 use wire::{Kind, Message};
 
 pub use entry::{SharedEntry, parse_published};
+pub(super) use handover::Handover;
 pub(super) use slots::REUSE_AFTER;
 pub use table::HARD_CAP_FACTOR;
 pub use view::{SharedChange, View};
@@ -106,8 +110,14 @@ pub struct Replica {
     has_open_answer: bool,
     skipped_keepers: Vec<NodeId>,
     has_refused_saved: bool,
-    /// The saved values that may have been deleted.
+    /// The values that may have been deleted.
     set_aside: BTreeMap<Arc<str>, SharedEntry>,
+    /// `None` once this node has met a participant.
+    lone: Option<Lone>,
+    are_saved_lone: bool,
+    /// The values of lone writes that have lost.
+    written_alone: BTreeMap<Arc<str>, SharedEntry>,
+    reunions: Reunions,
     /// `Some` once the node is leaving.
     handover: Option<Handover>,
     deferred: Option<DeferredValues>,
@@ -135,6 +145,10 @@ impl Replica {
             skipped_keepers: Vec::new(),
             has_refused_saved: false,
             set_aside: BTreeMap::new(),
+            lone: Some(Lone::default()),
+            are_saved_lone: false,
+            written_alone: BTreeMap::new(),
+            reunions: Reunions::default(),
             handover: None,
             deferred: None,
             pulls: Vec::new(),
@@ -167,13 +181,16 @@ impl Replica {
         })?;
 
         self.counters.writes += 1;
-        if self.merge(&entry) == Merged::Changed {
+        self.written_alone.remove(key);
+        let is_lone = self.writes_alone(key);
+        if (if is_lone { self.write_alone(&entry) } else { self.merge(&entry) }) == Merged::Changed {
+            let mark = if is_lone { entry::LONE_MARK } else { "" };
             match self.slots.take(now, key) {
-                Some(slot) => self.outputs.push(Output::Publish { slot, text: entry.to_text() }),
+                Some(slot) => self.outputs.push(Output::Publish { slot, text: [mark, &entry.to_text()].concat() }),
                 None => self.spread_soon(now),
             }
         }
-        Ok(self.table.view.get(key).cloned().unwrap_or(entry))
+        Ok(self.shown().view.get(key).cloned().unwrap_or(entry))
     }
 
     /// Handles the body of a direct message that begins with the map's tag.
@@ -184,10 +201,11 @@ impl Replica {
             return;
         };
 
+        self.check_touch(now);
         match message.kind {
             Kind::Ask => self.send(from, Message::new(Kind::Tell)),
             Kind::Tell | Kind::Offer => self.hear_summary(now, from, &message),
-            Kind::Fetch => self.serve(from, message),
+            Kind::Fetch => self.serve(now, from, message),
             Kind::Page | Kind::LastPage => self.hear_page(now, from, &message),
             // The sender leaves, and looks for a participant that stays.
             Kind::Store if message.entries.is_empty() && self.handover.is_some() => {}
@@ -207,6 +225,10 @@ impl Replica {
     /// Notes that another live member has the map.
     pub fn insert_participant(&mut self, id: &NodeId, is_open: bool) {
         let is_new = self.participants.insert(id, is_open);
+        // Of two nodes, the one that opens later fetches the other's deletions first.
+        if !is_open || !self.is_open() {
+            self.reunions.trust(id);
+        }
         if is_new && is_open && self.is_open() && self.participants.is_one_of(OFFERS_ON_RETURN) {
             self.send(id, Message::new(Kind::Offer));
         }
@@ -214,14 +236,21 @@ impl Replica {
 
     /// Notes that no live member of this name has the map.
     pub fn remove_participant(&mut self, name: &str) {
-        if self.participants.remove(name) {
+        let removed = self.participants.remove(name);
+        if removed.is_some() {
             self.end_pulls_from(name);
         }
+        self.reunions.part(name, removed.filter(|it| it.is_open).map(|it| it.id));
+    }
+
+    pub(super) fn has_participant(&self, id: &NodeId) -> bool {
+        self.participants.contains(id)
     }
 
     /// Forgets all participants, so that they can be inserted anew.
     pub(crate) fn clear_participants(&mut self) {
         self.participants.clear();
+        self.reunions.distrust_all();
     }
 
     /// Has the table compared with a few others soon, because gossip has failed to carry a write.
@@ -232,8 +261,10 @@ impl Replica {
 
     /// Does what the inputs and the time have made due.
     pub fn handle_timeout(&mut self, now: Instant) {
+        self.check_touch(now);
         self.advance_pulls(now);
         self.advance_opening(now);
+        self.advance_meeting(now);
         self.advance_deferred(now);
 
         if self.next_tick <= now {
@@ -257,7 +288,8 @@ impl Replica {
     /// Returns when to call [`handle_timeout`](Replica::handle_timeout) if no input comes first.
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
-        let is_opening = self.opening.as_ref().is_some_and(Opening::is_synced);
+        let is_opening =
+            self.opening.as_ref().is_some_and(Opening::is_synced) || self.lone.as_ref().is_some_and(Lone::is_meeting);
         let is_waiting =
             is_opening || !self.pulls.is_empty() || !self.confirmations.is_empty() || self.is_handing_over();
         let due = if is_waiting { self.next_offer.min(self.next_tick) } else { self.next_offer };
@@ -288,31 +320,37 @@ impl Replica {
     /// Returns whether the map is empty without any open participant having said so.
     #[must_use]
     pub fn is_new(&self) -> bool {
-        self.table.is_empty() && !self.has_open_answer
+        self.shown().is_empty() && !self.has_open_answer
     }
 
     /// Returns the stamps and keys of the kept deletions, in ascending order.
     #[must_use]
     pub fn deletions(&self) -> &[(u64, Arc<str>)] {
-        &self.table.deletions
+        &self.shown().deletions
     }
 
     /// Returns the entries that readers see. Until the map is open, these may be only the saved ones.
     #[must_use]
     pub fn view(&self) -> &Arc<View> {
-        self.opening.as_ref().and_then(|opening| opening.saved.view()).unwrap_or(&self.table.view)
+        self.opening.as_ref().and_then(|opening| opening.saved.view()).unwrap_or(&self.shown().view)
     }
 
     /// Returns the sizes and counters.
     #[must_use]
     pub fn stats(&self) -> SharedStats {
+        let shown = self.shown();
         SharedStats {
-            values: self.table.values,
-            deletions: self.table.deletions.len() as u64,
-            bytes: self.table.bytes,
+            values: shown.values,
+            deletions: shown.deletions.len() as u64,
+            bytes: shown.bytes,
             participants: self.participants.len() as u64 + 1,
             ..self.counters
         }
+    }
+
+    /// Returns the table with the lone writes.
+    fn shown(&self) -> &Table {
+        self.lone.as_ref().and_then(Lone::shown).unwrap_or(&self.table)
     }
 
     /// Returns the entry of a local write, if it is within the limits.
@@ -326,18 +364,37 @@ impl Replica {
         entry::check_lengths(key, value)?;
         SharedLimit::Stamp.check(stamp.unwrap_or(0))?;
 
-        let stamp = stamp.unwrap_or_else(|| self.table.next_stamp(key, value.is_none(), wall_clock_ms));
+        let stamp = stamp.unwrap_or_else(|| self.shown().next_stamp(key, value.is_none(), wall_clock_ms));
         let entry = SharedEntry { key: key.into(), value: value.map(Arc::from), stamp };
         entry.check()?;
-        self.table.check_room(&entry, 1)?;
+        self.shown().check_room(&entry, 1)?;
         Ok(entry)
     }
 
     fn merge(&mut self, entry: &SharedEntry) -> Merged {
         let merged = self.table.merge(entry);
         self.counters.entries_refused += u64::from(merged == Merged::Refused);
-        if merged == Merged::Changed && self.set_aside.get(&entry.key).is_some_and(|aside| !aside.beats(entry)) {
+        if merged != Merged::Changed {
+            return merged;
+        }
+
+        if self.set_aside.get(&entry.key).is_some_and(|aside| !aside.beats(entry)) {
             self.set_aside.remove(&entry.key);
+        }
+        if self.written_alone.get(&entry.key).is_some_and(|aside| aside.value == entry.value) {
+            self.written_alone.remove(&entry.key);
+        }
+        if let Some(lone) = &mut self.lone {
+            lone.show(entry);
+        }
+        merged
+    }
+
+    /// Merges an entry that a peer has supplied.
+    fn merge_heard(&mut self, now: Instant, entry: &SharedEntry) -> Merged {
+        let merged = if self.reunions.refuses(now, entry) { Merged::Known } else { self.merge(entry) };
+        if merged == Merged::Changed && entry.value.is_none() {
+            self.reunions.note_deletion();
         }
         merged
     }
@@ -346,7 +403,7 @@ impl Replica {
     fn repair(&mut self, now: Instant, entries: &[SharedEntry]) -> bool {
         let mut has_room = true;
         for entry in entries {
-            match self.merge(entry) {
+            match self.merge_heard(now, entry) {
                 Merged::Changed => {
                     self.counters.entries_repaired += 1;
                     self.await_gossip(now, entry);
@@ -382,7 +439,8 @@ impl Replica {
 
     fn send(&mut self, to: &NodeId, message: Message) {
         // A peer whose hash is the same would not fetch, and so would not learn that entries are missing.
-        let hash = if self.is_held() { !self.table.hash } else { self.table.hash };
+        let hash =
+            if self.lacks_entries() || self.lone_writes().is_some() { !self.table.hash } else { self.table.hash };
         let body = Message { hash, is_open: self.is_open(), ..message }.encode();
         self.counters.bytes_sent += body.len() as u64;
         self.outputs.push(Output::Send { to: to.clone(), body });

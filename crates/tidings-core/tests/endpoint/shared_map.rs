@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use tidings_core::{Batch, Channels, Lifetime, MapError, Output, SetError, SharedEntry, TestNetwork};
+use tidings_core::{
+    Batch, Channels, EventKind, Lifetime, MapError, MapHandover, Output, SetError, SharedEntry, TestNetwork,
+};
 
 use crate::common::{SECOND, add, formed, network};
 
@@ -77,4 +79,38 @@ fn calls_out_of_turn_are_refused() {
     assert_eq!(endpoint.delete_shared(now, UNIX_TIME, "k"), Err(MapError::NotOpen));
     endpoint.node_mut().leave(now);
     assert_eq!(endpoint.delete_shared(now, UNIX_TIME, "k"), Err(MapError::Stopped));
+}
+
+fn has_left(net: &TestNetwork, host: usize) -> bool {
+    let is_end =
+        |output: &Output| matches!(output, Output::Event(it) if matches!(it.kind, EventKind::LeaveFinished { .. }));
+    net.outputs(host).iter().any(is_end)
+}
+
+#[test]
+fn leave_hands_the_map_over_or_soon_gives_up() {
+    for has_successor in [true, false] {
+        let mut net = network(1);
+        net.set_latency(SECOND / 100..=SECOND / 100);
+        add(&mut net, Channels::StreamsAndDatagrams, None);
+        let saved =
+            Vec::from_iter((0..20).map(|key| SharedEntry::new(key.to_string(), Some("v".repeat(16_000).into()), 1)));
+        let now = net.now();
+        net[0].enable_shared_map(now, &saved).unwrap();
+        add(&mut net, Channels::StreamsAndDatagrams, None);
+        net.run_for(SECOND * 5);
+
+        let now = net.now();
+        if has_successor {
+            net[1].enable_shared_map(now, &[]).unwrap();
+            net.run_until(SECOND, |net| net[0].shared_map().unwrap().stats().participants == 2);
+        }
+        let now = net.now();
+        net[0].node_mut().leave(now);
+        net.run_until(SECOND * 2, |net| has_left(net, 0));
+        assert_eq!(net[1].shared_map().map(|map| map.stats().values), has_successor.then_some(20));
+        let handover = if has_successor { MapHandover::Complete } else { MapHandover::NoSuccessor };
+        assert_eq!(net[0].shared_map().unwrap().handover(), Some(handover));
+        assert_eq!(net[1].node().left_nodes().len(), 1);
+    }
 }

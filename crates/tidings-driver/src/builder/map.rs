@@ -21,6 +21,8 @@ pub struct Resumption {
     pub is_withheld: bool,
     /// Stored entries are missing. The map stays closed until a peer supplies some, or the agent calls `release_map`.
     pub is_held: bool,
+    /// The saved entries were written before the agent had met any participant.
+    pub is_written_alone: bool,
 }
 
 impl<R: Runtime> Builder<R> {
@@ -48,6 +50,9 @@ impl<R: Runtime> Builder<R> {
     pub(super) fn participation(&self, node: &Node) -> Option<Arc<Participation>> {
         let saved = self.shared_map.as_ref()?;
         let mut map = MapParticipant::new(node);
+        if self.resumption.is_some_and(|it| it.is_written_alone) {
+            map.replica.take_saved_for_lone();
+        }
         restore(&mut map, saved, self.resumption.is_some_and(|it| it.is_withheld));
         map.replica.set_held(self.resumption.is_some_and(|it| it.is_held));
         Some(Arc::new(Participation::new(map, R::wall_clock, self.resumption.is_some())))

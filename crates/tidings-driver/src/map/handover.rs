@@ -1,38 +1,31 @@
-//! Holds up a participant's leave or shutdown until another has its entries.
+//! Waits while a participant that leaves or shuts down hands its entries over. The core decides how long a leave waits.
 
-use std::time::{Duration, Instant};
-
-use futures_lite::future::{or, pending, yield_now};
-use tracing::info;
+use futures_lite::future::or;
+use tidings_core::MapHandover;
 
 use super::SharedMap;
-use crate::exchange::join::dial_all;
-use crate::node::seeds::SeedState;
-
-/// How long the known participants have to confirm before the seeds are dialled, and the pause between two dials.
-const DIAL_PAUSE: Duration = Duration::from_millis(100);
-
-/// How long a node waits without an answer, because it is alone or cut off, or because all others leave too.
-const PATIENCE: Duration = Duration::from_millis(900);
-
-/// What the handover leaves of `leave_timeout` for notifying the peers, unless that is more than half.
-const FAREWELL_TIME: Duration = Duration::from_secs(1);
 
 impl SharedMap {
-    /// Waits until a participant that stays has this node's entries. Call it after the last write, and before the core leaves.
-    pub(crate) async fn hand_over(&self) {
+    /// Has the core hand the entries over and then leave. Returns when it begins to notify the peers.
+    pub(crate) async fn leave(&self) {
         let SharedMap { node, participation } = self;
-        self.begin_handover();
-
-        let time = node.timeouts.leave - FAREWELL_TIME.min(node.timeouts.leave / 2);
-        let ended = or(participation.handed_over.wait(), node.lifecycle.stopping.wait());
-        node.by(node.clock.after(time), or(ended, self.lose_patience())).await;
-        if !participation.handed_over.is_raised() {
-            info!(parent: &node.span, "no participant that stays has confirmed this node's shared keys");
+        {
+            let mut state = participation.lock();
+            node.read(|core, now| state.map.leave(core, now, node.timeouts.leave));
+            participation.flush(node, &mut state);
         }
+        let ended = or(participation.left.wait(), node.lifecycle.stopping.wait());
+        node.by(node.clock.after(node.timeouts.leave), ended).await;
     }
 
-    /// The same for a shutdown, which cares only for this node's own writes and known participants. It has no time limit.
+    /// Returns what has become of the entries. A leave that was cut short has not finished handing them over.
+    pub(crate) fn handover(&self) -> MapHandover {
+        let is_done = self.participation.handed_over.is_raised();
+        let outcome = self.participation.lock().map.handover();
+        if is_done { MapHandover::Complete } else { outcome.unwrap_or(MapHandover::Unfinished) }
+    }
+
+    /// Waits until a known participant has this node's own writes, for a shutdown. It has no time limit.
     pub(crate) async fn hand_over_writes(&self) {
         if !self.are_writes_handed_over() && self.stats().participants > 1 {
             self.begin_handover();
@@ -49,48 +42,5 @@ impl SharedMap {
         let mut state = self.participation.lock();
         state.map.replica.begin_handover();
         self.participation.flush(&self.node, &mut state);
-    }
-
-    /// Returns once nobody is likely to take the entries.
-    async fn lose_patience(&self) {
-        let node = &self.node;
-        let mut until = node.clock.after(PATIENCE);
-        if self.stats().participants > 1 {
-            self.sleep_until(node.clock.after(DIAL_PAUSE)).await;
-        } else if node.read(|core, _| node.is_sole_seed(core)) {
-            return;
-        }
-        if node.by(until, self.reach_seed()).await.is_some() {
-            until = node.clock.after(PATIENCE);
-        }
-
-        loop {
-            self.sleep_until(until).await;
-            let heard_at = self.participation.lock().map.replica.handover().and_then(|handover| handover.heard_at);
-            match heard_at.map(|at| node.clock.system(at + PATIENCE)) {
-                Some(later) if later > until.max(node.clock.system_now()) => until = later,
-                _ => return,
-            }
-        }
-    }
-
-    /// Dials the seeds until a live one has answered. A seed that has restarted knows no member, and gossip may take many
-    /// rounds to find it.
-    async fn reach_seed(&self) {
-        let node = &self.node;
-        loop {
-            let seeds = node.read(|core, _| node.seeds_of(core)).into_iter();
-            let seeds = seeds.filter(|seed| seed.state != SeedState::ThisNode).map(|seed| seed.address).collect();
-            if dial_all(node, seeds).await.is_ok_and(|seed| node.read(|core, _| core.is_live(&seed))) {
-                return;
-            }
-            self.sleep_until(node.clock.after(DIAL_PAUSE)).await;
-        }
-    }
-
-    async fn sleep_until(&self, at: Instant) {
-        self.node.by(at, pending::<()>()).await;
-        // A stopped node has no timers, so the loops above would spin.
-        yield_now().await;
     }
 }

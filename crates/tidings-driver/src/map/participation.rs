@@ -30,6 +30,8 @@ pub(crate) struct Participation {
     pub(super) opened: Signal,
     /// Raised when a participant that stays has the entries of this one, which leaves.
     pub(super) handed_over: Signal,
+    /// Raised when the handover of a leave has ended, in whichever way.
+    pub(super) left: Signal,
     /// Whether an agent stores the map, and reports the values that were set aside.
     pub(super) is_stored: bool,
     /// Raised when the task has ended.
@@ -55,6 +57,7 @@ impl Participation {
             wake: Arc::default(),
             opened: Signal::default(),
             handed_over: Signal::default(),
+            left: Signal::default(),
             is_stored,
             ended: Signal::default(),
             wall_clock,
@@ -129,7 +132,10 @@ impl Participation {
         if map.replica.handover().is_some_and(|handover| handover.is_done) {
             self.handed_over.raise();
         }
-        if map.replica.poll_timeout() < *armed {
+        if map.handover().is_some() {
+            self.left.raise();
+        }
+        if map.poll_timeout() < *armed {
             self.wake.notify(1);
         }
     }

@@ -3,9 +3,8 @@
 use std::future::{Future, pending};
 
 use futures_lite::future::{or, yield_now};
-use tidings_core::internal::shared_map::MARKER_KEY;
-use tidings_core::internal::shared_map::{check_dialect, has_message, take_messages};
-use tidings_core::{Event, MapParticipant};
+use tidings_core::Event;
+use tidings_core::internal::shared_map::{MARKER_KEY, Readiness, check_dialect, has_message, take_messages};
 
 use super::SharedMap;
 use super::warnings::Warnings;
@@ -33,8 +32,8 @@ impl Task {
             // Register the listeners before looking, so that no wake-up is missed.
             let woken = participation.wake.listen();
             let syncing = node.milestones.listen(Milestone::Synced);
-            let (is_synced, can_open) = node.read(|node, _| (node.is_synced(), MapParticipant::can_open(node)));
-            let deadline = self.step(event.take(), can_open);
+            let (is_synced, readiness) = node.read(|node, _| (node.is_synced(), Readiness::of(node)));
+            let deadline = self.step(event.take(), readiness);
 
             let synced = async { if is_synced { pending().await } else { syncing.reached.wait().await } };
             let next_event = async {
@@ -49,7 +48,7 @@ impl Task {
     }
 
     /// Hands the map all that has happened, and returns its next deadline.
-    fn step(&mut self, mut first: Option<Result<Event, Lagged>>, can_open: bool) -> tidings_core::Instant {
+    fn step(&mut self, mut first: Option<Result<Event, Lagged>>, readiness: Readiness) -> tidings_core::Instant {
         let SharedMap { node, participation } = &self.map;
         let mut state = participation.lock();
         while let Some(item) = first.take().or_else(|| self.events.try_next()) {
@@ -71,11 +70,11 @@ impl Task {
             participation.other_dialect.notify(usize::MAX);
         }
 
-        state.map.handle_timeout(node.clock.now(), can_open);
+        state.map.handle_timeout(node.clock.now(), readiness);
         if !state.map.is_open() {
             node.read(|node, now| state.map.skip_unreachable(node, now));
         }
-        state.armed = state.map.replica.poll_timeout();
+        state.armed = state.map.poll_timeout();
         participation.flush(node, &mut state);
         self.warnings.check(node, &state.map, participation.unix_time());
         state.armed

@@ -9,7 +9,7 @@ use futures_lite::future::or;
 use tidings_core::internal::shared_map::check_dialect;
 use tidings_core::{CopiesId, NodeId, SharedEntry};
 
-use super::{SharedError, SharedMap};
+use super::{SharedError, SharedMap, is_map_cut_short};
 use crate::error::wait::WaitError;
 use crate::runtime::deadline::MAX_TIMEOUT;
 use crate::runtime::signal::Signal;
@@ -20,7 +20,8 @@ impl SharedMap {
     /// The node first has to be [synced](crate::Cluster::wait_until_synced). It then asks a few participants, among them
     /// those that hold confirmed writes. It waits up to 15 s for one that is silent, 3 s for one that it cannot dial, and
     /// for as long as open participants are live but none answers. A node without entries also waits for as long as a
-    /// participant has some that it cannot give yet.
+    /// participant has some that it cannot give yet. If the last participant goes while such a node is fetching, the node
+    /// waits for another with entries.
     ///
     /// # Errors
     ///
@@ -35,6 +36,11 @@ impl SharedMap {
         let silent = self.participation.lock().map.replica.silent_keepers();
         let found = match &silent.iter().map(NodeId::name).collect::<Vec<_>>()[..] {
             _ if !is_synced => format!("this node is not synced{}", crate::node::seeds::failures(&seeds)),
+            _ if is_map_cut_short(self) => {
+                "its participants went before this node had all entries; start one that has saved them, or restart this \
+                 node to go on without them"
+                    .to_owned()
+            }
             [] => "no open participant has answered".to_owned(),
             names => format!("no answer from {}", names.join(", ")),
         };

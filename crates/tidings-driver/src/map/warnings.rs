@@ -84,15 +84,16 @@ impl Warnings {
         };
         set(SILENT_PARTICIPANT, self.skipped_keepers.has_risen(now, skipped.len() as u64).then(text));
 
-        let mut set_aside = map.replica.set_aside();
-        let count = set_aside.len();
+        let set_aside = if self.is_stored { Vec::new() } else { map.set_aside() };
         let text = |first: &SharedEntry| {
             format!(
-                "the shared map has set aside restored values that may have been deleted: {count}, such as that of {:?}",
+                "the shared map has set aside values that were written before this node met its cluster, or may have been \
+                 deleted: {}, such as that of {:?}",
+                set_aside.len(),
                 first.key
             )
         };
-        set(SET_ASIDE, set_aside.next().filter(|_| !self.is_stored).map(text));
+        set(SET_ASIDE, set_aside.first().map(text));
 
         let is_refusing = self.refusals.has_risen(now, map.stats().entries_refused);
         let text = || format!("the shared map is at {HARD_CAP_FACTOR} times its limits, and refuses peers' entries");

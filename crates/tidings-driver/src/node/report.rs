@@ -1,5 +1,7 @@
 //! Results of stopping a node.
 
+use tidings_core::MapHandover;
+
 /// The result of a shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -23,6 +25,8 @@ pub struct LeaveReport {
     /// Whether the node stopped before enough peers were notified: `leave_timeout` passed, a shutdown began, or they
     /// did not answer in four rounds. They may report this node as dead.
     pub timed_out: bool,
+    /// What has become of the [shared map](crate::SharedMap). `None` if the node has none.
+    pub shared_map: Option<MapHandover>,
     /// The result of the shutdown that followed.
     pub shutdown: ShutdownReport,
 }

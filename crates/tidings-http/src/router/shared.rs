@@ -16,7 +16,7 @@ use futures_lite::future;
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::Warning;
 use tidings_tokio::core::internal::shared_map::MARKER_KEY;
-use tidings_tokio::internal::is_map_held;
+use tidings_tokio::internal::{is_map_cut_short, is_map_held};
 use tidings_tokio::{Dialect, Liveness, SeedState, SharedEntry, SharedError, SharedLimit, SharedMap};
 
 use super::api::ClusterApi;
@@ -247,6 +247,9 @@ fn why_not_open(api: &ClusterApi) -> Option<&'static str> {
         // `/readyz` needs no token, so this names neither a key nor a cluster id.
         "the shared keys are not open: this agent cannot use its stored keys, and no other has supplied any; \
          `tidings status` says what to do"
+    } else if is_map_cut_short(map) {
+        "the shared keys are not open: the other participants went before this node had all of them; start one that has \
+         stored them, or restart this node to go on without the rest"
     } else if api.cluster.dialect() == Dialect::Aiocluster {
         "the shared keys cannot open while the cluster speaks aiocluster's dialect"
     } else if api.cluster.is_synced() {

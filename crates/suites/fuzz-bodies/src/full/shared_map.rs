@@ -31,6 +31,8 @@ pub fn shared_map(mut data: &[u8]) {
 
     // Forged messages may have left pulls that must time out, and offers go to random peers.
     for _ in 0..240 {
+        // A replica whose first fetch was cut short waits for an operator, if all others are empty.
+        world.replicas.iter_mut().for_each(|replica| replica.set_held(false));
         world.deliver_all();
         if world.agrees() {
             return;

@@ -71,6 +71,9 @@ impl Replica {
     }
 
     pub(super) fn ask_for_copies(&mut self, now: Instant, position: usize) {
+        if self.keeps_back(&self.confirmations[position].entry) {
+            return;
+        }
         let confirmation = &mut self.confirmations[position];
         let missing = confirmation.count - confirmation.holders.len();
         if missing == 0 || confirmation.asked.last().is_some_and(|(_, at)| now < *at + WIDEN_AFTER) {

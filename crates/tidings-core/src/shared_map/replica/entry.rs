@@ -9,6 +9,9 @@ use crate::shared_map::error::{MapError, SharedLimit};
 /// The highest stamp of any entry. JSON numbers are exact up to here.
 pub(super) const MAX_STAMP: u64 = (1 << 53) - 1;
 
+/// Precedes the published text of a [lone](super::lone) write. People can follow it, but no participant merges it.
+pub(super) const LONE_MARK: &str = "alone ";
+
 /// A key of the shared map with its value or its deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -62,10 +65,10 @@ impl SharedEntry {
     }
 }
 
-/// Parses a published text. Returns `None` unless it is a valid entry.
+/// Parses a published text, even a lone write's. Returns `None` unless it is a valid entry.
 #[must_use]
 pub fn parse_published(text: &str) -> Option<SharedEntry> {
-    let (stamp, rest) = text.split_once(' ')?;
+    let (stamp, rest) = text.strip_prefix(LONE_MARK).unwrap_or(text).split_once(' ')?;
     let (length, rest) = rest.split_once(' ')?;
     let (key, rest) = rest.split_at_checked(length.parse().ok()?)?;
     let value = if rest.is_empty() { None } else { Some(rest.strip_prefix('=')?.into()) };

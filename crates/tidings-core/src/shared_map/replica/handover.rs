@@ -21,8 +21,10 @@ const AFTER_FETCH: u64 = u64::MAX;
 pub struct Handover {
     /// Whether a participant that stays has all entries, or there are none.
     pub is_done: bool,
-    /// When a participant that stays last answered.
-    pub heard_at: Option<Instant>,
+    /// Whether a participant that stays has answered.
+    pub(crate) has_successor: bool,
+    /// When one last answered, or a peer fetched a page.
+    pub(crate) progress_at: Option<Instant>,
     /// The peers that have begun a fetch since the last write.
     fetching: Vec<NodeId>,
 }
@@ -31,7 +33,8 @@ impl Replica {
     /// Begins to hand the entries over, unless it has begun. The node must write no more, and must not have left yet.
     pub fn begin_handover(&mut self) {
         if self.handover.is_none() {
-            self.handover = Some(Handover { is_done: self.table.is_empty() || self.is_held(), ..Handover::default() });
+            self.handover =
+                Some(Handover { is_done: self.shown().is_empty() || self.lacks_entries(), ..Handover::default() });
             self.probe_keepers();
         }
     }
@@ -52,9 +55,13 @@ impl Replica {
         }
     }
 
-    /// Notes that a page was sent to `peer`.
-    pub(super) fn note_served(&mut self, peer: &NodeId, is_first: bool, is_last: bool) {
-        let Some(Handover { is_done: false, fetching, .. }) = &mut self.handover else { return };
+    /// Notes that a page was sent to `peer`. It `is_whole` if this node has kept nothing back.
+    pub(super) fn note_served(&mut self, now: Instant, peer: &NodeId, is_whole: bool, is_first: bool, is_last: bool) {
+        let Some(Handover { is_done: false, fetching, progress_at, .. }) = &mut self.handover else { return };
+        if !is_whole {
+            return fetching.retain(|other| other != peer);
+        }
+        *progress_at = Some(now);
         if is_first && !fetching.contains(peer) && fetching.len() < 2 * KEEPERS {
             fetching.push(peer.clone());
         }
@@ -65,11 +72,12 @@ impl Replica {
 
     /// Handles a `Stored`, which may answer a probe.
     pub(super) fn hear_stayer(&mut self, now: Instant, peer: &NodeId, answer: &Message) {
+        let is_equal = answer.hash == self.table.hash && self.lone_writes().is_none();
         let Some(handover) = self.handover.as_mut().filter(|_| matches!(answer.ticket, PROBE | AFTER_FETCH)) else {
             return;
         };
-        handover.heard_at = Some(now);
-        handover.is_done |= answer.hash == self.table.hash || answer.ticket == AFTER_FETCH;
+        (handover.has_successor, handover.progress_at) = (true, Some(now));
+        handover.is_done |= is_equal || answer.ticket == AFTER_FETCH;
         if !handover.is_done {
             self.send(peer, Message::new(Kind::Offer));
         }

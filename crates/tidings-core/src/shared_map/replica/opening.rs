@@ -14,7 +14,7 @@ use crate::basics::time::Instant;
 
 /// How long a node waits for silent keepers. Giving up at once loses confirmed writes, and never giving up lets one
 /// broken link block a start.
-const KEEPER_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const KEEPER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The same for keepers that others hear and this node cannot dial, once another participant has answered. They have
 /// passed their writes on by then.
@@ -36,17 +36,26 @@ pub(super) struct Opening {
     answers: Vec<(NodeId, Summary)>,
     /// See [`Replica::set_held`].
     is_held: bool,
+    /// Whether this node has begun to fetch a map, of which it has saved nothing, and has not got all of it yet.
+    is_unfinished: bool,
     pub(super) saved: Saved,
 }
 
 impl Opening {
     pub(super) fn note_answer(&mut self, peer: NodeId, summary: Summary) {
-        self.is_held &= !summary.is_open || summary.hash == 0;
+        if summary.is_open && summary.hash != 0 && !summary.is_partial {
+            (self.is_held, self.is_unfinished) = (false, false);
+        }
         self.answers.retain(|(answered, _)| *answered != peer);
         if self.answers.len() == MAX_ANSWERS {
             self.answers.remove(0);
         }
         self.answers.push((peer, summary));
+    }
+
+    /// Returns whether only an open participant with entries can end the opening.
+    pub(super) fn awaits_entries(&self) -> bool {
+        self.is_held || self.is_unfinished
     }
 
     pub(super) fn is_synced(&self) -> bool {
@@ -73,6 +82,7 @@ impl Replica {
     pub fn set_held(&mut self, is_held: bool) {
         if let Some(opening) = &mut self.opening {
             opening.is_held = is_held;
+            opening.is_unfinished = false;
         }
     }
 
@@ -80,6 +90,25 @@ impl Replica {
     #[must_use]
     pub fn is_held(&self) -> bool {
         self.opening.as_ref().is_some_and(|opening| opening.is_held)
+    }
+
+    /// Returns whether the map stays closed because the participants from which it was fetching have gone.
+    #[must_use]
+    pub fn is_cut_short(&self) -> bool {
+        self.opening.as_ref().is_some_and(|opening| opening.is_unfinished) && self.participants.open().next().is_none()
+    }
+
+    /// Returns whether this node knows that it lacks entries, and cannot fetch them at present.
+    pub(super) fn lacks_entries(&self) -> bool {
+        self.is_held() || self.is_cut_short()
+    }
+
+    /// Notes that a fetch begins, from a peer with this summary.
+    pub(super) fn note_fetch(&mut self, summary: Summary) {
+        let has_nothing = self.is_alone() && self.lone_writes().is_none() && !self.has_open_answer;
+        if let Some(opening) = self.opening.as_mut().filter(|opening| !opening.saved.has_unverified()) {
+            opening.is_unfinished |= has_nothing && summary.is_open && summary.hash != 0;
+        }
     }
 
     /// Returns the keepers that the opening waits for.
@@ -141,7 +170,7 @@ impl Replica {
     fn try_to_open(&mut self, now: Instant, is_excused: &dyn Fn(&NodeId) -> bool) {
         let Some(opening) = &mut self.opening else { return };
         let keepers = self.participants.keepers();
-        if opening.is_held || keepers.iter().any(|it| opening.answer_of(it).is_none() && !is_excused(&it.id)) {
+        if opening.awaits_entries() || keepers.iter().any(|it| opening.answer_of(it).is_none() && !is_excused(&it.id)) {
             return;
         }
 
@@ -155,16 +184,18 @@ impl Replica {
         let knows_nothing = self.table.is_empty() && !self.has_open_answer && !opening.saved.has_unverified();
         let mut partial = keepers.iter().filter(|it| opening.answer_of(it).is_some_and(|answer| answer.is_partial));
         if partial.all(|keeper| is_excused(&keeper.id) && !knows_nothing) {
-            self.open();
+            self.open(now);
         }
     }
 
     /// Opens the map, and offers its table to the keepers that lack some of it.
-    fn open(&mut self) {
+    fn open(&mut self, now: Instant) {
         self.skipped_keepers = self.silent_keepers();
         let Some(mut opening) = self.opening.take() else { return };
         self.settle_saved(mem::take(&mut opening.saved));
         self.merge_deferred();
+        self.meet_at_opening();
+        self.note_agreement(now);
         self.outputs.push(Output::Opened);
 
         for keeper in self.participants.keepers() {

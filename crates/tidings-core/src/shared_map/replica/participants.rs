@@ -38,15 +38,14 @@ impl Participants {
 
     /// Adds or updates a participant. Returns whether its name is new.
     pub(super) fn insert(&mut self, id: &NodeId, is_open: bool) -> bool {
-        let is_new = !self.remove(id.name());
+        let is_new = self.remove(id.name()).is_none();
         let (Ok(position) | Err(position)) = self.position(id.name());
         self.all.insert(position, Participant { rank: hash(id.name()), id: id.clone(), is_open });
         is_new
     }
 
-    /// Returns whether there was a participant with this name.
-    pub(super) fn remove(&mut self, name: &str) -> bool {
-        self.position(name).map(|position| self.all.remove(position)).is_ok()
+    pub(super) fn remove(&mut self, name: &str) -> Option<Participant> {
+        self.position(name).map(|position| self.all.remove(position)).ok()
     }
 
     pub(super) fn contains(&self, id: &NodeId) -> bool {

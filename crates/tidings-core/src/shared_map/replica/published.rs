@@ -8,7 +8,7 @@
 
 use core::time::Duration;
 
-use super::entry::{SharedEntry, parse_published};
+use super::entry::{LONE_MARK, SharedEntry, parse_published};
 use super::table::Table;
 use super::{Replica, Spreading};
 use crate::basics::id::NodeId;
@@ -28,13 +28,13 @@ pub(super) struct DeferredValues {
 impl Replica {
     /// Handles a write that `writer` has published.
     pub fn handle_published(&mut self, now: Instant, writer: &NodeId, text: &str) {
-        let Some(entry) = parse_published(text) else { return };
+        let Some(entry) = parse_published(text).filter(|_| !text.starts_with(LONE_MARK)) else { return };
 
         if self.may_revive(writer, &entry) {
             let deferred = self.deferred.get_or_insert_with(|| DeferredValues { table: Table::default(), since: now });
             deferred.table.merge(&entry);
         } else {
-            self.merge(&entry);
+            self.merge_heard(now, &entry);
         }
         self.stop_awaiting(&entry);
     }

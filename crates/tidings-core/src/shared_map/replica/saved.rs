@@ -3,8 +3,6 @@
 //! A saved copy can be older than all deletions that the cluster keeps. So its values are *withheld* from peers until the
 //! node has those deletions. If the copy has missed too many, its older values are *doubtful*. The node takes them out
 //! and fetches again. Those that no peer supplies were deleted, or only this node had them, and are *set aside*.
-//!
-//! Running peers' entries are never judged: after a partition, a new write looks the same.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -55,7 +53,7 @@ impl Saved {
             return false;
         }
 
-        let mut doubtful = doubtful_values(copy, table);
+        let mut doubtful = doubtful_values(&copy.view, table);
         doubtful.retain(|entry| table.view.get(&entry.key) == Some(entry));
         doubtful.iter().for_each(|entry| table.remove(&entry.key));
         self.doubtful.extend_from_slice(&doubtful);
@@ -67,11 +65,18 @@ impl Replica {
     /// Merges the valid ones of these saved entries, except the values that may have been deleted since.
     pub fn restore(&mut self, saved: &[SharedEntry]) {
         let saved = || saved.iter().filter(|entry| entry.check().is_ok());
+        if self.are_saved_lone {
+            return saved().for_each(|entry| _ = self.write_alone(entry));
+        }
+        if saved().next().is_some() {
+            self.meet();
+        }
+
         let mut copy = self.opening.as_mut().and_then(|opening| opening.saved.copy.take()).unwrap_or_default();
         saved().for_each(|entry| _ = copy.merge(entry));
 
         let Some(opening) = &mut self.opening else {
-            let doubtful = doubtful_values(&copy, &self.table);
+            let doubtful = doubtful_values(&copy.view, &self.table);
             let is_doubtful = |entry: &SharedEntry| doubtful.binary_search_by(|it| it.key.cmp(&entry.key)).is_ok();
             saved().filter(|entry| !is_doubtful(entry)).for_each(|entry| _ = self.merge(entry));
             return self.settle(doubtful);
@@ -137,20 +142,19 @@ impl Replica {
     }
 }
 
-fn is_dated_value(entry: &SharedEntry) -> bool {
+pub(super) fn is_dated_value(entry: &SharedEntry) -> bool {
     entry.value.is_some() && entry.stamp >= MIN_CLOCK_STAMP
 }
 
-/// Returns the values of a saved copy whose deletions the table may have dropped, in order of key.
+/// Returns the values of an earlier copy whose deletions the table may have dropped, in order of key.
 ///
 /// Only deletions that the copy has missed count, so a cluster that is restored from its disks doubts nothing. Half of the
 /// room for them is enough, since the list shrinks whenever a deleted key is set again.
-fn doubtful_values(copy: &Table, table: &Table) -> Vec<SharedEntry> {
-    let mut missed =
-        table.deletions.iter().filter(|(stamp, key)| copy.view.get(key).is_none_or(|it| it.stamp < *stamp));
+pub(super) fn doubtful_values(copy: &View, table: &Table) -> Vec<SharedEntry> {
+    let mut missed = table.deletions.iter().filter(|(stamp, key)| copy.get(key).is_none_or(|it| it.stamp < *stamp));
     let Some((horizon, _)) = missed.nth_back(MAX_DELETIONS / 2 - 1) else { return Vec::new() };
 
-    let mut values = copy.view.entries();
+    let mut values = copy.entries();
     values.retain(|entry| is_dated_value(entry) && entry.stamp < *horizon);
     values
 }

@@ -27,7 +27,7 @@ pub(super) enum Merged {
     Refused,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Table {
     pub(super) view: Arc<View>,
     pub(super) hash: u64,

@@ -90,10 +90,11 @@ fn messages_are_those_of_the_schema() {
         after: "a".into(),
         entries: vec![entry("empty", Some(""), 7), entry("old", None, 9)],
         ticket: 3,
+        is_alone: true,
     };
     assert_eq!(message.encode(), body);
 
-    let unknown_fields = b"\x40\x01\x4a\x01x\x55abcd";
+    let unknown_fields = b"\x58\x01\x4a\x01x\x55abcd";
     assert_eq!(Message::decode(&[&body[..], unknown_fields].concat()), Some(message));
     assert_eq!(Message::decode(&body[..body.len() - 1]), None);
 }
@@ -265,7 +266,7 @@ fn keeper_that_contradicts_its_marker_is_asked_at_intervals() {
 #[test]
 fn repaired_entry_is_offered_on_unless_gossip_brings_it() {
     for (is_gossiped, offers) in [(false, 1), (true, 0)] {
-        let mut replica = opened(&[]);
+        let mut replica = opened(&[entry("saved", None, 1)]);
         replica.insert_participant(&id(1), true);
         let written = entry("key", Some("value"), 1);
         let store = Message { entries: vec![written.clone()], ..Message::new(Kind::Store) };
@@ -311,6 +312,29 @@ fn lone_participant_takes_the_last_writes_of_an_ended_one() {
     replica.handle_published(NOW, &id(2), "5 1 k=v");
     replica.handle_timeout(replica.poll_timeout());
     assert_eq!(replica.entries(), [entry("k", Some("v"), 5)]);
+}
+
+#[test]
+fn lone_write_is_published_for_people_but_not_for_participants() {
+    let (mut writer, mut reader) = (opened(&[]), opened(&[entry("k", Some("theirs"), 1)]));
+    let written = writer.write(NOW, 5, "k", Some("v"), None).unwrap();
+    let [Output::Publish { text, .. }] = &writer.take_outputs()[..] else { panic!("one output") };
+    assert_eq!((&**text, parse_published(text)), ("alone 5 1 k=v", Some(written)));
+
+    publish(&mut reader, text);
+    assert_eq!(reader.entries(), [entry("k", Some("theirs"), 1)]);
+}
+
+#[test]
+fn saved_lone_value_is_set_aside_if_its_deletion_may_have_been_dropped() {
+    let saved = [entry("old", Some("v"), 1_700_000_000_000)];
+    for (missed, is_merged) in [(2_047, true), (2_048, false)] {
+        let mut replica = Replica::new(&id(0), &[]);
+        replica.take_saved_for_lone();
+        replica.restore(&saved);
+        fetch(&mut replica, deletions(missed, saved[0].stamp + 1));
+        assert_eq!((replica.view().get("old").is_some(), replica.set_aside().len() == 0), (is_merged, is_merged));
+    }
 }
 
 #[test]
@@ -393,7 +417,7 @@ fn entries_that_are_restored_late_are_judged_at_once() {
 #[test]
 fn handover_ends_although_the_one_that_stays_has_more() {
     let mut replicas = [opened(&[entry("ours", Some("v"), 1)]), opened(&[entry("theirs", Some("v"), 1)])];
-    replicas[0].insert_participant(&id(1), true);
+    [false, true].into_iter().for_each(|is_open| replicas[0].insert_participant(&id(1), is_open));
     replicas[0].take_outputs();
     replicas[0].begin_handover();
     for from in [0, 1].into_iter().cycle().take(12) {

@@ -34,6 +34,7 @@ pub(super) struct Message {
     pub(super) after: String,
     pub(super) entries: Vec<SharedEntry>,
     pub(super) ticket: u64,
+    pub(super) is_alone: bool,
 }
 
 impl Message {
@@ -50,6 +51,7 @@ impl Message {
             after: self.after.clone(),
             entries: self.entries.iter().map(encode_entry).collect(),
             ticket: self.ticket,
+            is_alone: self.is_alone,
         };
         [TAG, &message.encode_to_vec()].concat()
     }
@@ -75,6 +77,7 @@ impl Message {
             after: message.after,
             entries: message.entries.into_iter().map(decode_entry).collect::<Option<_>>()?,
             ticket: message.ticket,
+            is_alone: message.is_alone,
         })
     }
 }

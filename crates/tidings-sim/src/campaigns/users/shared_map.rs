@@ -33,6 +33,13 @@ impl MapHandle {
         }
     }
 
+    pub(super) fn is_alone(&self) -> bool {
+        match self {
+            MapHandle::Cluster(map) => tidings_driver::internal::is_map_alone(map),
+            MapHandle::Endpoint(endpoint) => endpoint.lock().shared_map().expect("it participates").replica.is_alone(),
+        }
+    }
+
     pub(super) fn set_aside(&self) -> Vec<SharedEntry> {
         match self {
             MapHandle::Cluster(map) => map.set_aside(),

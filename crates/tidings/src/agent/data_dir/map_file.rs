@@ -32,6 +32,9 @@ CREATE TABLE IF NOT EXISTS entries (
 /// cluster id if the value may be deleted, and else NUL and the reason as JSON. A version leaves alone what it does not know.
 const SET_ASIDE: &str = "\0set aside";
 
+/// The key of the row which says that the agent has not met a participant yet. Files without it are of agents that have.
+const ALONE: &str = "alone";
+
 /// What a row belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Section {
@@ -80,6 +83,22 @@ impl MapFile {
 
     pub(super) fn row(&self, section: &Section, key: &Arc<str>) -> Option<&SharedEntry> {
         self.rows.get(&(section.clone(), Arc::clone(key)))
+    }
+
+    /// Returns whether the map's entries were written before the agent had met any participant.
+    pub(super) fn is_written_alone(&self) -> bool {
+        self.row(&self.section_of_mark(), &ALONE.into()).is_some()
+    }
+
+    /// Stages that mark, or its removal. An empty map needs none.
+    pub(super) fn set_written_alone(&mut self, is_alone: bool) {
+        let has_entries = self.rows().next().is_some_and(|(section, _)| *section == Section::Map);
+        let mark = (is_alone && has_entries).then(|| SharedEntry::new(ALONE, None, 0));
+        self.stage(self.section_of_mark(), ALONE.into(), mark);
+    }
+
+    fn section_of_mark(&self) -> Section {
+        Section::Dormant(format!("{}\0{ALONE}{SET_ASIDE}", self.cluster_id).into())
     }
 
     pub(super) fn revision(&self) -> u64 {

@@ -174,7 +174,8 @@ impl Loaded {
     pub(in crate::agent) fn restore(&self, builder: Builder) -> Builder {
         let (map, seeds) = (self.map.as_ref(), self.verdict.seeds());
         let (is_withheld, is_held) = (map.is_some_and(LoadedMap::is_withheld), map.is_some_and(LoadedMap::must_hold));
-        let builder = resume(builder, Resumption { seeds, is_withheld, is_held });
+        let is_written_alone = map.and_then(|map| map.file.as_ref()).is_some_and(|file| file.is_written_alone());
+        let builder = resume(builder, Resumption { seeds, is_withheld, is_held, is_written_alone });
         let builder = builder.remember_members(self.lock.directory.join(MEMBERS));
         match map {
             Some(map) => builder.restore_shared_map(map.file.as_ref().map(|file| file.entries()).unwrap_or_default()),

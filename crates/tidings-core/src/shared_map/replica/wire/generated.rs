@@ -20,9 +20,14 @@ pub struct MessagePb {
     /// A page: in order of bucket, then key. STORE: the entry to merge. A message with over 1,024 entries is invalid.
     #[prost(message, repeated, tag = "6")]
     pub entries: ::prost::alloc::vec::Vec<EntryPb>,
-    /// STORE: a number that STORED repeats.
+    /// STORE: a number that STORED repeats. FETCH: 1 if the sender only looks which keys there are. It merges nothing, so it
+    /// also gets the entries that would be withheld from it, and the page repeats the 1.
     #[prost(uint64, tag = "7")]
     pub ticket: u64,
+    /// FETCH: the sender has not met a participant yet. A page: nor has the sender of the page, and the entries are the writes
+    /// that it has made alone. It gives those to no other node.
+    #[prost(bool, tag = "8")]
+    pub is_alone: bool,
 }
 /// Of two entries for one key, the higher stamp wins, then a deletion, then the greater value.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -123,7 +123,7 @@ function memberSaid(kind, data) {
  * @param {string | undefined} key @param {string | undefined} text
  */
 function sharedWrite(key, text) {
-  const parts = key?.startsWith("cluster.shared/") && /^\d+ (\d+) (.+)$/s.exec(text ?? "");
+  const parts = key?.startsWith("cluster.shared/") && /^(?:alone )?\d+ (\d+) (.+)$/s.exec(text ?? "");
   if (!parts) return null;
   const [length, encoded] = [Number(parts[1]), new TextEncoder().encode(parts[2])];
   const decode = (from = 0, to = encoded.length) => new TextDecoder().decode(encoded.subarray(from, to));

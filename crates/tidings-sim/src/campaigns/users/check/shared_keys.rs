@@ -23,6 +23,8 @@ type Values = BTreeMap<Arc<str>, Arc<str>>;
 pub(in super::super) struct Sharing {
     participants: BTreeMap<usize, Participant>,
     written: Vec<SharedEntry>,
+    /// Those of them that were made before their writers had met a participant.
+    written_alone: Vec<SharedEntry>,
     /// The writes that have their copies, and since when.
     confirmed: Vec<(SharedEntry, Duration)>,
     is_flood_near: bool,
@@ -137,6 +139,9 @@ impl History {
     ) {
         self.trace(format_args!("{} writes {}", self.processes[me], describe(entry)));
         self.note_shared_write(entry.clone());
+        if self.sharing.participants.get(&me).is_some_and(|ours| ours.map.is_alone()) {
+            self.sharing.written_alone.push(entry.clone());
+        }
 
         let expected = match write.own_stamp {
             Some(stamp) => stamp.max(held.map_or(0, |held| held.stamp)).into(),
@@ -168,7 +173,10 @@ impl History {
 
             let entries = self.sharing.entries_of(&participant.map);
             let gone = participant.held.extract_if(.., |key, _| entries.iter().all(|entry| entry.key != *key));
-            for (_, (last, _)) in gone {
+            // "A write that a node makes before it has ever met a participant"
+            for (_, (last, _)) in
+                Vec::from_iter(gone.filter(|(_, (last, _))| !self.sharing.written_alone.contains(last)))
+            {
                 // Its key may have been deleted since the last look.
                 let deletions = self.sharing.written.iter().filter(|it| it.key == last.key && it.value.is_none());
                 match deletions.filter(|it| rank(it) >= rank(&last)).min_by_key(|it| it.stamp).cloned() {
@@ -182,7 +190,9 @@ impl History {
                 if participant.held.get(&entry.key).is_some_and(|(held, _)| *held == entry) {
                     continue;
                 }
-                if participant.covers(&entry) || !self.sharing.written.contains(&entry) {
+                let last = participant.held.get(&entry.key).map(|(last, _)| last);
+                let lone = last.filter(|last| self.sharing.written_alone.contains(last));
+                if (participant.covers(&entry) && lone.is_none()) || !self.sharing.written.contains(&entry) {
                     let text = format!("shows {}, which is outdated or was never written", describe(&entry));
                     self.violate(Guarantee::SharedKeys, *me, text);
                 }
@@ -219,7 +229,8 @@ impl History {
 
             let met_at = observer.listed[other].since.max(holder.listed[&me].since);
             let start = healed_at.max(opened_at).max(other_opened_at).max(met_at);
-            for (entry, since) in theirs.held.values() {
+            let is_kept_back = |entry| theirs.map.is_alone() && self.sharing.written_alone.contains(entry);
+            for (entry, since) in theirs.held.values().filter(|(entry, _)| !is_kept_back(entry)) {
                 if !ours.covers(entry) && elapsed() > start.max(*since) + AGREEMENT && !self.sharing.is_dropped(entry) {
                     self.violate(Guarantee::SharedKeys, me, format_args!("lacks {} of {holder}", describe(entry)));
                 }
@@ -232,7 +243,12 @@ impl History {
         let Some(synced_at) = self.processes[me].synced_at else { return };
         let start = elapsed().saturating_sub(DETECTION);
         let has_stopped = self.processes.iter().any(|process| process.stopped_at().is_some_and(|at| at > start));
-        if synced_at < start && !has_stopped && self.is_healthy_since(start) {
+        // "unless the last participant with entries stopped while a node was fetching them"
+        let with_entries =
+            self.sharing.participants.iter().filter(|(_, it)| it.opened_at.is_some() && !it.held.is_empty());
+        let (running, stopped): (Vec<_>, Vec<_>) = with_entries.partition(|(it, _)| self.processes[**it].is_running());
+        let may_be_cut_short = running.is_empty() && !stopped.is_empty();
+        if synced_at < start && !has_stopped && !may_be_cut_short && self.is_healthy_since(start) {
             self.violate(Guarantee::SharedKeys, me, "has still not opened the shared map");
         }
     }
@@ -295,7 +311,8 @@ impl History {
             let open = others.filter(|(other, theirs)| {
                 self.processes[**other].is_running() && theirs.opened_at.is_some_and(|at| at < began)
             });
-            if open.count() >= count && self.is_settled_since(began) && self.stops_around(began) == 0 {
+            let is_lone = self.sharing.written_alone.contains(&entry);
+            if open.count() >= count && !is_lone && self.is_settled_since(began) && self.stops_around(began) == 0 {
                 self.violate(Guarantee::SharedKeys, me, format_args!("is in a healthy cluster, but {error}"));
             }
             return;

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use tidings_http::internal::Decision;
 use tidings_tokio::internal::{
-    adopt_entries, has_refused_saved, is_map_held, release_map, restore_map, take_set_aside,
+    adopt_entries, has_refused_saved, is_map_alone, is_map_held, release_map, restore_map, take_set_aside,
+    take_written_alone,
 };
 use tidings_tokio::{Cluster, SharedChange, SharedChanges, SharedEntry, SharedMap};
 use tokio::sync::oneshot;
@@ -167,12 +168,16 @@ impl MapThread {
             entries.into_iter().for_each(|entry| file.stage(Section::Map, entry.key, None));
             map.changes("").all_entries()
         });
+        // Ask first, so that no commit has a lone write without the mark.
+        let is_alone = is_map_alone(map);
         while let Some(SharedChange { key, value, stamp, .. }) = changes.try_next() {
             file.stage(Section::Map, Arc::clone(&key), stamp.map(|stamp| SharedEntry::new(key, value, stamp)));
         }
 
         // After the changes, so that no commit removes a value from the map without setting it aside.
         file.set_aside(&Reason::MayBeDeleted, take_set_aside(map));
+        file.set_aside(&Reason::WrittenAlone, take_written_alone(map));
+        file.set_written_alone(is_alone);
     }
 
     /// Stages the removal of the rows that need no decision any more.

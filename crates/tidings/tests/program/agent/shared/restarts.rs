@@ -75,6 +75,35 @@ fn sample_of_a_moved_host_lists_the_keys_of_both_its_clusters() {
 }
 
 #[test]
+fn keys_of_a_lone_agent_lose_when_it_joins_and_can_be_restored() {
+    for restarts in [false, true] {
+        let production = Agent::sharing("production", &[]);
+        let _peer = Agent::joining("peer", &production, &["--shared"]).opened();
+        production.share("payments?copies=1", "live");
+        production.share("limit?copies=1", "7");
+
+        let directory = Directory::new();
+        let mut lone = directory.agent(&["--shared"]).opened();
+        lone.share("payments", "sandbox");
+        lone.share("new", "1");
+        lone.unshare("limit");
+        if restarts {
+            drop(lone);
+            lone = directory.agent(&["--shared"]).opened();
+        }
+
+        assert_eq!(lone.call("POST", "/v1/join", field(&production.ready, "address").as_bytes()).status, 200);
+        for agent in [&lone, &production] {
+            let merged = json!({"limit": "7", "new": "1", "payments": "live"});
+            eventually("the merge", || (agent.shared() == merged).then_some(()));
+        }
+        eventually("the notice", || lone.notice("shared-set-aside"));
+        lone.run(&["recover", "--restore", "payments"]).done();
+        eventually("the restored value", || (production.shared()["payments"] == "sandbox").then_some(()));
+    }
+}
+
+#[test]
 fn cluster_with_new_seeds_keeps_its_keys() {
     let seed = Agent::sharing("seed", &[]);
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -109,7 +109,8 @@ pub struct Config {
     /// [`Dialect::Tidings`]: up to 365 days. Default: zero, which fetches none.
     ///
     /// They arrive after the node [is synced](crate::Node::is_synced), as far as other members still list them. They are
-    /// listed as dead or left, and cause `KeyChanged` but no `NodeJoined`.
+    /// listed as dead or left, and cause `KeyChanged` but no `NodeJoined`. A node that remembers members lists those that
+    /// do not answer in the same way.
     #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub fetch_ended_within: Duration,
     /// The endpoint or the driver sets this, since only they know whether traffic is encrypted.

@@ -43,6 +43,7 @@ mod precedence;
 mod proof;
 mod pulse;
 mod rank;
+mod remembered;
 mod report;
 mod slots;
 mod unproven;
@@ -67,6 +68,8 @@ use peers::Peers;
 use positions::Positions;
 pub(crate) use precedence::Provenance;
 pub(crate) use rank::Rank;
+pub(crate) use remembered::Missing;
+pub use remembered::RememberedMember;
 pub(crate) use report::{NodeReport, ReportedVersions};
 use unproven::Unproven;
 pub(crate) use verdict::capped_incarnation;
@@ -125,6 +128,8 @@ pub(crate) struct Members {
     state_bytes: usize,
     capacity: Capacity,
     pub(crate) outages: Outages,
+    #[cfg_attr(feature = "record", serde(default))]
+    pub(crate) missing: Missing,
     /// When each peer's next key-value expires. Most peers have no entry.
     ending: Timers<NodeId>,
     /// The members that were never live here.
@@ -154,6 +159,7 @@ impl Members {
             state_bytes: 0,
             capacity: Capacity::default(),
             outages: Outages::default(),
+            missing: Missing::default(),
             ending: Timers::default(),
             unproven: Unproven::default(),
             live: Positions::default(),

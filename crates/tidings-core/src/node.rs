@@ -520,6 +520,9 @@ impl Node {
             _ => outcome,
         };
 
+        if carrier == Carrier::Connection {
+            self.knowledge.members.missing.note_failure(address, outcome);
+        }
         // An unanswered datagram must not overwrite the record of a refused connection, which is stronger evidence.
         if let Some((id, peer)) = self.peer_at(address)
             && (carrier == Carrier::Connection || peer.refused_at().is_none())
@@ -585,6 +588,7 @@ mod io;
 mod isolation;
 mod leave;
 mod messages;
+mod missing;
 mod packet;
 mod read;
 mod replication;

@@ -2,6 +2,7 @@
 
 mod file;
 mod hosts;
+mod last;
 pub(crate) mod origin;
 
 use std::collections::BTreeSet;
@@ -9,15 +10,16 @@ use std::hash::RandomState;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use futures_lite::future::or;
 use indexmap::IndexSet;
-use tidings_core::internal::{compact, is_loopback};
+use tidings_core::internal::{RememberedMember, compact, is_loopback};
 use tidings_core::{Address, Liveness, Member, Node, NodeId, Outcome, Snapshot};
 use tracing::{info, warn};
 
 use self::hosts::Hosts;
+use self::last::LastKnown;
 use self::origin::{Origin, Seeds};
 use crate::exchange::join::dial_all;
 use crate::files::replace_file;
@@ -50,16 +52,15 @@ const CHECKS_FOR_SEEDS: u32 = 2;
 const DIALS_PER_CHECK: usize = 3;
 /// The maximum pause between dials, in checks. The pause doubles each time all remembered members have been dialled.
 const MAX_PAUSE_CHECKS: u32 = 64;
-/// The extension of the file with [`StoredMembers::dead`]. The format of the members file has no room for a mark.
-const DEAD_EXTENSION: &str = "dead";
+/// The most dead members whose ids are stored.
+const MAX_DEAD: usize = 512;
 
 /// The contents of the members file, and of the files beside it.
 #[derive(Clone, PartialEq)]
 pub(crate) struct StoredMembers {
     path: PathBuf,
     addresses: Vec<Address>,
-    /// Those of `addresses` whose members had ended and were not held. They are dialled, but not expected.
-    dead: Vec<Address>,
+    last: LastKnown,
     origin: Option<Origin>,
     hosts: Hosts,
 }
@@ -67,12 +68,8 @@ pub(crate) struct StoredMembers {
 impl StoredMembers {
     pub(crate) async fn read<R: Runtime>(path: PathBuf) -> StoredMembers {
         let from = path.clone();
-        let read = move || {
-            // Without this file, the node merely expects too many members.
-            let dead = file::read(&from.with_added_extension(DEAD_EXTENSION)).unwrap_or_default();
-            Ok((file::read(&from)?, dead, Origin::read(&from), Hosts::read(&from)))
-        };
-        let (addresses, dead, origin, hosts) = blocking::<R, _>(read).await.unwrap_or_else(|error| {
+        let read = move || Ok((file::read(&from)?, LastKnown::read(&from), Origin::read(&from), Hosts::read(&from)));
+        let (addresses, last, origin, hosts) = blocking::<R, _>(read).await.unwrap_or_else(|error| {
             warn!(
                 path = %shown_path(&path),
                 %error,
@@ -80,7 +77,7 @@ impl StoredMembers {
             );
             Default::default()
         });
-        StoredMembers { path, addresses, dead, origin, hosts }
+        StoredMembers { path, addresses, last, origin, hosts }
     }
 
     /// Writes the files in which `new` differs.
@@ -96,8 +93,8 @@ impl StoredMembers {
             {
                 origin.write(&new.path)?;
             }
-            if new.dead != old.dead {
-                replace_file(&new.path.with_added_extension(DEAD_EXTENSION), file::text_of(&new.dead))?;
+            if new.last != old.last {
+                new.last.write(&new.path)?;
             }
             if new.hosts != old.hosts {
                 new.hosts.write(&new.path)?;
@@ -126,7 +123,7 @@ pub fn give_up_local_members(path: &Path) -> io::Result<bool> {
     let addresses = file::read(path)?;
     let are_local = !addresses.is_empty() && addresses.iter().all(is_loopback);
     if are_local {
-        replace_file(&path.with_added_extension(DEAD_EXTENSION), file::text_of(&addresses))?;
+        LastKnown::all_gone(addresses).write(path)?;
     }
     Ok(are_local)
 }
@@ -137,8 +134,14 @@ pub(crate) struct Remembered {
     /// This run, as it started.
     start: Origin,
     seeds: Seeds,
-    /// The addresses from the previous run at which this one has listed no member yet.
-    missing: Vec<Address>,
+    /// The addresses from the previous run at which this one has met no member yet.
+    unmet: Vec<Address>,
+    /// Whether the core knows the stored members. It is not told of those that may be another cluster's.
+    is_in_core: bool,
+    /// The addresses that groups wait for.
+    awaited: Vec<Address>,
+    /// What the last check found, which may not be stored yet.
+    last: LastKnown,
     /// The stored addresses whose members this run has seen leave. Their hosts may have joined another cluster.
     departed: IndexSet<Address, RandomState>,
     /// The members that groups held at the last check at which a holding group existed. Programs often drop their
@@ -183,10 +186,13 @@ impl Remembered {
         let compare = |origin: &Origin| origin.compare(&start, &stored.addresses, seed_port);
         let seeds = judged.or_else(|| stored.origin.as_ref().map(compare)).unwrap_or(Seeds::Familiar);
         let mut remembered = Remembered {
+            last: stored.last.clone(),
             stored,
             start,
             seeds,
-            missing: Vec::new(),
+            unmet: Vec::new(),
+            is_in_core: false,
+            awaited: Vec::new(),
             departed: IndexSet::default(),
             held: BTreeSet::new(),
             started: R::now(),
@@ -197,7 +203,7 @@ impl Remembered {
 
         let has_left = remembered.stored.origin.as_ref().is_some_and(|origin| origin.has_left);
         match seeds {
-            Seeds::Familiar => remembered.missing = remembered.stored.addresses.clone(),
+            Seeds::Familiar => remembered.unmet = remembered.stored.addresses.clone(),
             Seeds::New if has_left => {
                 info!("the node has left and now has other seeds, so it ignores its remembered members");
                 remembered.stored.addresses.clear();
@@ -211,9 +217,19 @@ impl Remembered {
         remembered
     }
 
-    /// Returns the number of members that this run expects to find.
+    /// Tells a node that has just been created whom to expect.
+    pub(crate) fn tell<R: Runtime>(&mut self, node: &mut Node, now: tidings_core::Instant) {
+        let StoredMembers { addresses, last, .. } = &self.stored;
+        self.awaited = addresses.iter().filter(|address| !last.unawaited.contains(address)).cloned().collect();
+        self.is_in_core = !self.has_new_seeds();
+        if self.is_in_core && self.has_members() {
+            node.remember(now, last.expected(addresses, unix_seconds::<R>()));
+        }
+    }
+
+    /// Returns the number of members that groups wait for.
     pub(crate) fn expected(&self) -> usize {
-        self.stored.addresses.iter().filter(|address| !self.stored.dead.contains(address)).count()
+        self.awaited.len()
     }
 
     pub(crate) fn has_members(&self) -> bool {
@@ -238,7 +254,9 @@ impl Remembered {
             }
         }
 
-        if within::<R, _>(REJOIN_TIMEOUT, self.reach_cluster::<R>(shared, round)).await != Some(true) {
+        // Those who have left may be back, but are not worth more than a moment.
+        let timeout = if self.sought_at_start(shared).is_empty() { round } else { REJOIN_TIMEOUT };
+        if within::<R, _>(timeout, self.reach_cluster::<R>(shared, round)).await != Some(true) {
             shared.expect_members(false);
         }
     }
@@ -250,8 +268,9 @@ impl Remembered {
 
         while !shared.read(|node, _| node.is_synced()) {
             let Err(failed) = dial_all(shared, self.stored.addresses.clone()).await else { break };
-            if failed.iter().all(|dial| matches!(dial.outcome, Refused | KeyRefused | TlsRefused | Rejected | Skipped))
-            {
+            let sought = self.sought_at_start(shared);
+            let mut failed = failed.iter().filter(|dial| sought.contains(&dial.address));
+            if failed.all(|dial| matches!(dial.outcome, Refused | KeyRefused | TlsRefused | Rejected | Skipped)) {
                 return false;
             }
             R::sleep(round).await;
@@ -259,11 +278,19 @@ impl Remembered {
         true
     }
 
+    /// Returns the addresses of the members that have neither left nor been forgotten.
+    fn sought_at_start(&self, shared: &Shared) -> Vec<Address> {
+        if !self.is_in_core {
+            return self.stored.addresses.clone();
+        }
+        members_to_remember(shared).into_iter().map(|member| member.address).collect()
+    }
+
     async fn check<R: Runtime>(&mut self, shared: &Shared, groups: &Groups, is_last: bool) {
         let snapshot = shared.read(|node, now| node.snapshot(now));
         let is_alone = live(&snapshot).all(|member| member.id == snapshot.self_id);
         let uptime = R::now().saturating_duration_since(self.started);
-        self.update_missing(shared, &snapshot, uptime);
+        self.update_unmet(shared, &snapshot, uptime);
         self.update_departed(&snapshot);
         if let Some(held) = groups.held() {
             self.held = held;
@@ -283,22 +310,23 @@ impl Remembered {
         let mut new = self.stored.clone();
         let has_left = shared.lifecycle.leaving.is_raised();
         if !is_alone {
-            new.addresses = worth_remembering(&snapshot, &self.missing);
-            new.dead = self.believed_dead(&snapshot, &new.addresses);
+            self.is_in_core = true;
+            new.addresses = worth_remembering(&snapshot, &self.unmet);
             new.hosts = Hosts::cached(&shared.names, &new.addresses);
             new.origin = Some(Origin { seeds, has_left, ..self.start });
         } else if let Some(origin) = &mut new.origin {
             // The addresses stay, because they are needed to find the cluster again.
             origin.has_left |= has_left;
-
-            // Silence may be a cut, but a goodbye is not.
-            let is_held = |address| self.held.iter().any(|id| id.gossip_advertise_addr() == address);
-            let gone = self.departed.iter().filter(|it| !is_held(*it) && !self.stored.dead.contains(it));
-            new.dead.extend(gone.cloned());
+        }
+        if self.is_in_core && !new.addresses.is_empty() {
+            self.update_last::<R>(shared, &snapshot, &new.addresses, is_last);
+            new.last = self.last.clone();
         }
 
         self.checks_since_write = self.checks_since_write.saturating_add(1);
-        if new != self.stored && (is_last || self.checks_since_write >= CHECKS_PER_WRITE) {
+        let is_due =
+            is_last || self.checks_since_write >= CHECKS_PER_WRITE || new.last.has_news_since(&self.stored.last);
+        if new != self.stored && is_due {
             self.checks_since_write = 0;
             self.stored.replace::<R>(new).await;
         }
@@ -321,41 +349,78 @@ impl Remembered {
         proven
     }
 
-    /// Returns those of `addresses` at which no member is live, held, or still expected from the previous run.
-    fn believed_dead(&self, snapshot: &Snapshot, addresses: &[Address]) -> Vec<Address> {
-        let held = self.held.iter().map(NodeId::gossip_advertise_addr);
-        let missing = self.missing.iter().filter(|address| !self.stored.dead.contains(address));
-        let expected: BTreeSet<_> = compact::collect(live(snapshot).map(address_of).chain(held).chain(missing));
-        addresses.iter().filter(|address| !expected.contains(address)).cloned().collect()
+    /// Notes what the core knows of the members at `addresses` and of the dead, and whom groups should wait for.
+    fn update_last<R: Runtime>(&mut self, shared: &Shared, snapshot: &Snapshot, addresses: &[Address], is_last: bool) {
+        let (mut dead, mut members): (Vec<_>, Vec<_>) =
+            members_to_remember(shared).into_iter().partition(|it| it.is_dead);
+        members.retain(|member| addresses.contains(&member.address));
+        for member in members.iter_mut().filter(|_| is_last) {
+            member.silent_for.get_or_insert_default();
+        }
+        if dead.len() > MAX_DEAD {
+            compact::sort_by_key(&mut dead, |member| member.silent_for);
+            dead.truncate(MAX_DEAD);
+        }
+        members.append(&mut dead);
+
+        let before = self.last.clone();
+        self.last.update(members, addresses, unix_seconds::<R>());
+        let is_alone = live(snapshot).all(|member| member.id == snapshot.self_id);
+        let held: BTreeSet<_> = compact::collect(self.held.iter().map(NodeId::gossip_advertise_addr));
+        let is_gone = |address: &Address| self.last.gone.contains(address) && !held.contains(address);
+
+        // Beside peers, those that are gone without having been listed as dead may be the larger side of a cut.
+        let awaited = self.awaited.len();
+        self.awaited.retain(|it| !is_gone(it) || !(is_alone || before.dead().any(|dead| dead.address == *it)));
+        if self.awaited.len() < awaited {
+            shared.read_liveness(|_, liveness, now| liveness.expect(self.awaited.len(), now));
+            shared.bus.observers.mark_everyone();
+        }
+
+        let live: BTreeSet<_> = compact::collect(live(snapshot).map(address_of));
+        let is_awaited = |address: &Address| {
+            let was_awaited = !before.unawaited.contains(address);
+            if is_alone {
+                // Silence may be a cut, but a goodbye is not.
+                was_awaited && !is_gone(address)
+            } else {
+                live.contains(address) || held.contains(address) || (was_awaited && self.unmet.contains(address))
+            }
+        };
+        self.last.unawaited = addresses.iter().filter(|address| !is_awaited(address)).cloned().collect();
     }
 
     /// Returns the addresses that are worth dialling.
     fn sought(&self, shared: &Shared, is_alone: bool) -> Vec<Address> {
         if is_alone {
             self.stored.addresses.iter().filter(|address| !self.departed.contains(*address)).cloned().collect()
-        } else if self.missing.is_empty() || has_met_seed(shared) {
+        } else if self.unmet.is_empty() || has_met_seed(shared) {
             Vec::new()
         } else {
-            self.missing.clone()
+            self.unmet.clone()
         }
     }
 
-    /// Drops the `missing` addresses that are found or given up. A restart makes the core forget the other side of a
+    /// Drops the `unmet` addresses that are found or given up. A restart makes the core forget the other side of a
     /// partition, so its addresses are kept for as long as a dead member would be, unless this node is with a seed and
     /// on the larger side.
-    fn update_missing(&mut self, shared: &Shared, snapshot: &Snapshot, uptime: Duration) {
-        if self.missing.is_empty() {
+    fn update_unmet(&mut self, shared: &Shared, snapshot: &Snapshot, uptime: Duration) {
+        if self.unmet.is_empty() {
             return;
         }
 
-        let listed: BTreeSet<&Address> = compact::collect(snapshot.members.iter().map(address_of));
-        self.missing.retain(|address| !listed.contains(address));
+        // The core does not dial the members that it has listed as dead without meeting them.
+        let met: BTreeSet<&Address> = shared.read(|node, _| {
+            let is_met = |member: &&Member| member.liveness != Liveness::Dead || !node.is_fetched(&member.id);
+            compact::collect(snapshot.members.iter().filter(is_met).map(address_of))
+        });
+        self.unmet.retain(|address| !met.contains(address));
 
         // Without an origin, the file may be from another cluster.
-        let is_outnumbered = self.stored.origin.is_some() && self.missing.len() >= listed.len();
+        let is_outnumbered = self.stored.origin.is_some() && self.unmet.len() >= met.len();
         let grace = shared.read(|node, _| node.config().failure_detector.dead_node_grace_period);
         if uptime >= grace || (has_met_seed(shared) && !is_outnumbered) {
-            self.missing.clear();
+            self.unmet.clear();
         }
     }
 
@@ -408,12 +473,12 @@ impl Search {
     }
 }
 
-/// Returns the addresses of live peers, then of the most recently dead, then the `missing` ones. Of too many live peers,
+/// Returns the addresses of live peers, then of the most recently dead, then the `unmet` ones. Of too many live peers,
 /// it takes those that follow this node by name, so that each node remembers different ones.
-fn worth_remembering(snapshot: &Snapshot, missing: &[Address]) -> Vec<Address> {
+fn worth_remembering(snapshot: &Snapshot, unmet: &[Address]) -> Vec<Address> {
     let mut dead: Vec<_> = snapshot.members.iter().filter(|member| member.liveness == Liveness::Dead).collect();
     compact::sort_by_key(&mut dead, |member| member.unchanged_for);
-    let unreachable: Vec<_> = dead.into_iter().map(address_of).chain(missing).take(MAX_UNREACHABLE).collect();
+    let unreachable: Vec<_> = dead.into_iter().map(address_of).chain(unmet).take(MAX_UNREACHABLE).collect();
 
     let mut peers: Vec<_> = live(snapshot).filter(|member| member.id != snapshot.self_id).collect();
     let begin = peers.partition_point(|member| member.id < snapshot.self_id);
@@ -422,6 +487,19 @@ fn worth_remembering(snapshot: &Snapshot, missing: &[Address]) -> Vec<Address> {
 
     let mut seen = BTreeSet::new();
     peers.into_iter().map(address_of).chain(unreachable).filter(|address| seen.insert(*address)).cloned().collect()
+}
+
+/// Returns the members of the core's table that have neither left nor been forgotten.
+fn members_to_remember(shared: &Shared) -> Vec<RememberedMember> {
+    shared.read_liveness(|node, liveness, now| {
+        let mut members = node.members_to_remember(now);
+        members.retain(|member| !(member.is_dead && member.id.as_ref().is_some_and(|id| liveness.is_dismissed(id))));
+        members
+    })
+}
+
+fn unix_seconds<R: Runtime>() -> u64 {
+    R::wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
 fn address_of(member: &Member) -> &Address {

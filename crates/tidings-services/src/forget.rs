@@ -1,5 +1,6 @@
 //! What `tidings forget` does.
 
+use tidings_driver::internal::missing_members;
 use tidings_driver::{AnyCluster, ForgetError, NodeId, WriteError};
 
 use crate::catalogue::Catalogue;
@@ -57,8 +58,15 @@ pub fn forget_everywhere(
         return Err(EverywhereError::Member(ForgetError::Live { node: member.id.clone() }));
     }
     if !history.forget_everywhere(cluster, name, member.as_ref()).map_err(EverywhereError::Key)? {
+        // Nothing can be published about a member of which only the address is known.
         let node = NodeId::new(name, 0, cluster.id().gossip_advertise_addr().clone());
-        return Err(EverywhereError::Member(ForgetError::Unknown { node }));
+        let is_missing = missing_members(cluster).iter().any(|missing| match &missing.id {
+            Some(id) => id.name() == name,
+            None => missing.address.to_string() == name,
+        });
+        if !is_missing {
+            return Err(EverywhereError::Member(ForgetError::Unknown { node }));
+        }
     }
 
     match forget(cluster, catalogue, Some(history), name) {

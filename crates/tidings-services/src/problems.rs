@@ -18,6 +18,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidings_driver::internal::missing_members;
 use tidings_driver::{AnyCluster, Liveness, Seed, Snapshot};
 
 pub use self::advice::{is_command, with_flags};
@@ -134,6 +135,7 @@ impl Problems {
 
         let ongoing = ongoing.unwrap_or_default();
         present.extend(members::problems(snapshot, &ongoing, &checks, now_ms));
+        present.extend(members::missing(&cluster.map(missing_members).unwrap_or_default(), snapshot, &ongoing, now_ms));
 
         let mut earlier = Vec::new();
         let has_excused = snapshot.members.len() < listed;

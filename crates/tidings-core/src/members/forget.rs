@@ -48,8 +48,9 @@ impl Members {
             return Err(ForgetError::Live { node: current.clone() });
         }
         let was_bound = self.bindings.release(id.name());
+        let was_missing = self.missing.forget(id.name());
         let peer = self.get(id);
-        let is_known = peer.is_some();
+        let is_known = peer.is_some() || was_missing;
         let has_left = peer.filter(|peer| peer.liveness() == Liveness::Left);
         let farewell_over = has_left.map(|peer| peer.since() + env.config.longest_farewell());
         self.forget(env, id);

@@ -94,7 +94,7 @@ pub(crate) struct ColdFields {
     pub(super) accusation: Option<Accusation>,
     pub(super) replaced: Option<u64>,
     /// Why the peer is shown as suspect or dead.
-    evidence: Option<Evidence>,
+    pub(super) evidence: Option<Evidence>,
     /// When the peer has left, if it is listed so. Unlike a sign of life, this is an estimate.
     left_at: Option<LastSeen>,
     /// The last report that the peer has left, even if it proved false.

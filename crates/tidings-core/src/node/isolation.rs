@@ -39,6 +39,11 @@ impl Isolation {
         self.reachable.saturating_mul(2) < self.known
     }
 
+    /// Returns whether the `vanished` members, and those of the `live` ones that are out of reach, are more than the rest.
+    pub(crate) fn is_outnumbered(self, live: usize, vanished: usize) -> bool {
+        live.saturating_sub(self.reachable) + vanished > self.reachable
+    }
+
     /// Returns whether no other member was live or lost.
     pub(crate) fn is_alone(self) -> bool {
         self.known == 0

@@ -59,17 +59,15 @@ impl Node {
     }
 
     /// The highest version of this node's own key-values that three live members have shown to hold, or all of them if
-    /// there are fewer. It is 0 while this node is not synced or is [isolated](crate::EventKind::Isolated). With no live
-    /// member it is 0 too, unless this node has no seed but itself: then it is [`Node::version`].
+    /// there are fewer. It is 0 while this node is not synced, or is [isolated](crate::EventKind::Isolated) from members
+    /// whose ports do not refuse connections. With no live member it is 0 too, unless this node has no seed but itself, and
+    /// misses nobody: then it is [`Node::version`].
     #[must_use]
     pub fn replicated_version(&self) -> u64 {
-        let is_connected = if self.knowledge.members.live_len() > 0 {
-            !self.isolation.is_isolated()
-        } else {
-            let has_other_seeds = self.seeds.iter().any(|seed| seed != self.id().gossip_advertise_addr());
-            // The last member may have died since the round that last looked for isolation.
-            self.isolation.is_alone() && (self.knowledge.catch_up.is_first() || !has_other_seeds)
-        };
+        let has_other_seeds = || self.seeds.iter().any(|seed| seed != self.id().gossip_advertise_addr());
+        // The last member may have died since the round that last looked for isolation.
+        let is_meant_alone = || self.isolation.is_alone() && (self.knowledge.catch_up.is_first() || !has_other_seeds());
+        let is_connected = (self.knowledge.members.live_len() > 0 || is_meant_alone()) && !self.may_be_cut_off();
         if is_connected && self.is_synced() { self.knowledge.replicated_version() } else { 0 }
     }
 

@@ -53,6 +53,8 @@ impl Node {
             self.return_if_quiet(at);
         }
 
+        self.review_missing(at);
+
         let mut avoided = self.own_addresses.avoided(at.now);
         avoided.push(self.id().gossip_advertise_addr().clone());
         self.backoff

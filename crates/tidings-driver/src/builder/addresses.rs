@@ -97,6 +97,7 @@ impl<R: Runtime> Builder<R> {
     ///
     /// - **A node with no seed but itself** dials them at once. Unless it finds a member, it is
     ///   [synced](crate::Cluster::wait_until_synced) only when all have refused the connection, or after 60 s.
+    ///   If all have left or were forgotten, it waits for one round.
     /// - **Until a seed answers,** it keeps dialling those that it has not found, for `dead_node_grace_period`. So a
     ///   partition heals even if both sides have restarted.
     /// - **New seeds** may be another cluster's, if none of them was a seed or a stored member before. A node that has
@@ -107,8 +108,11 @@ impl<R: Runtime> Builder<R> {
     ///   tried out without joining the original's cluster.
     /// - A third file, with the suffix `.hosts`, has the last IP addresses of members that advertise host names. So the node
     ///   also rejoins while DNS fails.
-    /// - A fourth, with the suffix `.dead`, names the ended members that no group [held](crate::Group::hold). The node does not
-    ///   [wait for them](crate::MemberList::is_inconclusive).
+    /// - A fourth, with the suffix `.last`, has the members' ids, and says who had died of what. Members that do not answer
+    ///   are listed as dead, without an event, as far as [`fetch_ended_within`](Builder::fetch_ended_within) reaches.
+    ///   While the node is alone and such a member may be behind a cut, no write
+    ///   [counts as replicated](crate::Cluster::wait_until_replicated). Nobody who has left or was
+    ///   [forgotten](crate::Cluster::forget) is missed.
     ///
     /// The file is text and holds up to 128 addresses, of which up to 32 are those of dead members.
     /// It is replaced atomically when members have changed, by

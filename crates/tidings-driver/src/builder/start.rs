@@ -165,11 +165,14 @@ impl<R: Runtime> Builder<R> {
         };
 
         let clock = Clock::start(R::now, R::suspended);
-        let (node, seed) = builder.node(advertised, config, &protection, datagrams.is_some(), clock)?;
+        let (mut node, seed) = builder.node(advertised, config, &protection, datagrams.is_some(), clock)?;
         let judged = builder.resumption.map(|resumption| resumption.seeds);
-        let remembered = stored.map(|stored| Remembered::new::<R>(stored, &node, seed_port(&listen), judged));
+        let mut remembered = stored.map(|stored| Remembered::new::<R>(stored, &node, seed_port(&listen), judged));
         let participation = builder.participation(&node);
 
+        if let Some(remembered) = &mut remembered {
+            remembered.tell::<R>(&mut node, clock.now());
+        }
         let mut node = recording::machine(node);
         let max_datagram_bytes =
             protection.datagram_overhead().map(|overhead| builder.options.max_datagram_bytes - overhead);

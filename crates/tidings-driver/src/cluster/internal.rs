@@ -1,9 +1,10 @@
 //! Calls on a node that only the other crates of tidings use.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::internal::{lifetimes_left, seeks_cluster};
+use tidings_core::internal::{RememberedMember, lifetimes_left, seeks_cluster};
 use tidings_core::{Member, NodeId, Outcome};
 
 use super::WriteError;
@@ -64,15 +65,41 @@ pub fn lacking_first_keys<R>(cluster: &Cluster<R>) -> BTreeSet<String> {
     cluster.shared().read_liveness(|node, liveness, now| liveness.lacking_first_keys(node, now))
 }
 
+/// The members of the previous run that have not answered, and are not listed as dead either. [`Cluster::forget`] takes an
+/// id with such a member's name, or with its address as the name if it has no id.
+#[must_use]
+pub fn missing_members<R>(cluster: &Cluster<R>) -> Vec<RememberedMember> {
+    cluster.shared().read(|node, now| node.missing_members(now))
+}
+
+/// Whether a member of the previous run is not listed, even if it may still answer.
+#[must_use]
+pub fn misses_members<R>(cluster: &Cluster<R>) -> bool {
+    cluster.shared().read(|node, _| node.misses_members())
+}
+
+/// Whether members may be running where this node cannot reach them, and outnumber those that it reaches.
+#[must_use]
+pub fn may_be_cut_off<R>(cluster: &Cluster<R>) -> bool {
+    cluster.shared().read(|node, _| node.may_be_cut_off())
+}
+
+/// Returns a test for whether a member had ended before this node learned of it. It does not keep the node running.
+pub fn is_fetched<R>(cluster: &Cluster<R>) -> impl Fn(&NodeId) -> bool + Send + use<R> {
+    let shared = Arc::clone(cluster.shared());
+    move |id| shared.read(|node, _| node.is_fetched(id))
+}
+
 /// Like [`Cluster::forget`], but releases no name for another certificate. The core does both at once, so a member with a
 /// certificate stays listed, and only its holds end. Does nothing to a live member.
 pub fn dismiss<R>(cluster: &Cluster<R>, id: &NodeId) {
-    if id.tls_name().is_none() {
+    // The name of a member that is only missing is bound to no certificate.
+    if id.tls_name().is_none() || missing_members(cluster).iter().any(|missing| missing.id.as_ref() == Some(id)) {
         let _ = cluster.forget(id);
         return;
     }
     let shared = cluster.shared();
-    shared.read_liveness(|_, liveness, _| liveness.drop_ended(id.name()));
+    shared.read_liveness(|node, liveness, _| liveness.dismiss(id, node));
     shared.bus.observers.mark_everyone();
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indexmap::IndexMap;
-use tidings_core::{EventKind, Instant, Liveness, Member, Node, Run};
+use tidings_core::{EventKind, Instant, Liveness, Member, Node, NodeId, Run};
 
 use super::first_keys::FirstKeys;
 
@@ -141,6 +141,8 @@ pub(crate) struct LivenessHistory {
     pub(crate) remembered: usize,
     /// When this node first knew half of the `remembered` members.
     pub(crate) rejoined: Option<Instant>,
+    /// The ended members that the core still lists, although nobody expects them back.
+    dismissed: BTreeSet<NodeId>,
 }
 
 impl LivenessHistory {
@@ -152,11 +154,25 @@ impl LivenessHistory {
         self.records.get(name).map(|record| &record.timeline)
     }
 
-    /// Drops the past of a member that has ended, so that no group holds it.
-    pub(crate) fn drop_ended(&mut self, name: &str) {
-        if self.of(name).is_some_and(|timeline| timeline.absence().is_some()) {
-            self.records.swap_remove(name);
+    /// Lowers the number of `remembered` members.
+    pub(crate) fn expect(&mut self, remembered: usize, now: Instant) {
+        self.remembered = remembered;
+        if 2 * self.records.len() >= remembered {
+            self.rejoined.get_or_insert(now);
         }
+    }
+
+    /// Drops the past of a member that has ended, so that no group holds it, and the next run does not miss it.
+    pub(crate) fn dismiss(&mut self, id: &NodeId, node: &Node) {
+        if self.of(id.name()).is_some_and(|timeline| timeline.absence().is_some()) {
+            self.records.swap_remove(id.name());
+        }
+        self.dismissed.insert(id.clone());
+        self.dismissed.retain(|id| node.node_state(id).is_some() && !node.is_live(id));
+    }
+
+    pub(crate) fn is_dismissed(&self, id: &NodeId) -> bool {
+        self.dismissed.contains(id)
     }
 
     /// Returns the process before a member's latest restart, if this node saw it go.
@@ -322,8 +338,7 @@ impl LivenessHistory {
         let timeline = Timeline { joined: now, absences: Vec::new(), is_remote };
         let record = Record { run: member.run, first_keys: FirstKeys::new(now), timeline, former: None };
         self.records.insert(member.name().into(), record);
-        if 2 * self.records.len() >= self.remembered {
-            self.rejoined.get_or_insert(now);
-        }
+        self.dismissed.remove(&member.id);
+        self.expect(self.remembered, now);
     }
 }

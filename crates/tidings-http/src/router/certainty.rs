@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use tidings_driver::internal::lacking_first_keys;
-use tidings_tokio::core::Outcome;
-use tidings_tokio::{Liveness, Member};
+use tidings_driver::internal::{lacking_first_keys, may_be_cut_off};
+use tidings_tokio::Member;
 use tokio::time::{Instant, sleep};
 
 use super::api::ClusterApi;
@@ -56,13 +55,9 @@ impl ClusterApi {
         }
     }
 
-    /// Fails if this node may be cut off: no other member is live, and one has died without a sign that it was killed.
+    /// Fails if no other member is live, and this node may be cut off.
     pub(super) fn require_audience(&self) -> Result<(), Problem> {
-        let has_vanished = |member: &Member| {
-            let refuses = member.contact.failure.is_some_and(|failure| failure.outcome == Outcome::Refused);
-            member.liveness == Liveness::Dead && !refuses && member.evidence.as_ref().is_some_and(|it| !it.port_refuses)
-        };
-        if self.cluster.live_nodes().len() > 1 || !self.cluster.snapshot().members.iter().any(has_vanished) {
+        if self.cluster.live_nodes().len() > 1 || !may_be_cut_off(&self.cluster) {
             return Ok(());
         }
         let detail = "this node reaches no other member, and may be cut off, so the message was not sent; try again when \

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use serde_json::{Value, json};
 use tidings_driver::AnyCluster;
+use tidings_driver::internal::is_fetched;
 use tidings_services::internal::{now_ms, seconds};
 use tidings_tokio::{Event, EventKind, Evidence, NodeId, Subscription};
 use tokio::sync::watch;
@@ -108,7 +109,7 @@ impl EventLog {
         let events = cluster.subscribe();
         let sequence = events.snapshot().sequence;
         let log = Arc::new(EventLog::new(cluster.id().clone(), sequence));
-        tokio::spawn(follow(events, Arc::clone(&log)));
+        tokio::spawn(follow(events, Arc::clone(&log), is_fetched(cluster)));
         log
     }
 
@@ -203,8 +204,12 @@ impl EventLog {
         self.lock().isolated_since.map(|since| since.elapsed())
     }
 
-    fn push(&self, event: &Event, at_ms: u64) {
-        let entry = describe(&event.kind, &self.own, at_ms).map(|(name, node, key, data)| {
+    /// `is_fetched` says that the event brings the last keys of a member that had ended before.
+    fn push(&self, event: &Event, at_ms: u64, is_fetched: bool) {
+        let entry = describe(&event.kind, &self.own, at_ms).map(|(name, node, key, mut data)| {
+            if is_fetched {
+                data["fetched"] = true.into();
+            }
             let (node, key) = (node.clone(), key.cloned());
             let frame = self.frame(name, event.sequence, &data);
             Entry { sequence: event.sequence, at: Instant::now(), node, key, frame }
@@ -298,7 +303,7 @@ impl Chunk {
     }
 }
 
-async fn follow(mut events: Subscription, log: Arc<EventLog>) {
+async fn follow(mut events: Subscription, log: Arc<EventLog>, is_fetched: impl Fn(&NodeId) -> bool) {
     let mut lost = false;
     while let Some(event) = events.next().await {
         match event {
@@ -306,7 +311,8 @@ async fn follow(mut events: Subscription, log: Arc<EventLog>) {
                 if std::mem::take(&mut lost) {
                     log.lose_all_before(event.sequence);
                 }
-                log.push(&event, now_ms());
+                let is_old = matches!(&event.kind, EventKind::KeyChanged { node, old: None, .. } if is_fetched(node));
+                log.push(&event, now_ms(), is_old);
             }
             Err(_) => lost = true,
         }

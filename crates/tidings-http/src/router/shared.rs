@@ -16,7 +16,7 @@ use futures_lite::future;
 use serde::{Deserialize, Serialize};
 use tidings_services::internal::Warning;
 use tidings_tokio::core::internal::shared_map::MARKER_KEY;
-use tidings_tokio::internal::{is_map_cut_short, is_map_held};
+use tidings_tokio::internal::{is_map_cut_short, is_map_held, misses_members};
 use tidings_tokio::{Dialect, Liveness, SeedState, SharedEntry, SharedError, SharedLimit, SharedMap};
 
 use super::api::ClusterApi;
@@ -208,7 +208,10 @@ impl SharedApi {
         let others = || snapshot.members.iter().filter(|it| it.id != snapshot.self_id && it.liveness != Liveness::Left);
         if others().any(|member| member.get(MARKER_KEY).is_some()) {
             Copies::ONE.wait_for_shared(&self.map, entry).await
-        } else if others().next().is_some() || cluster.seeds().iter().any(|seed| seed.state != SeedState::ThisNode) {
+        } else if others().next().is_some()
+            || misses_members(cluster)
+            || cluster.seeds().iter().any(|seed| seed.state != SeedState::ThisNode)
+        {
             // The only participant can get no copy. A member that has its published write shows that it is not cut off.
             Copies::ONE.wait(cluster, cluster.version()).await
         } else {

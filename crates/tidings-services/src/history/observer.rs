@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_lite::future::yield_now;
-use tidings_driver::internal::{dismiss, pooled};
+use tidings_driver::internal::{dismiss, missing_members, pooled};
 use tidings_driver::{
     AnyCluster, Event, EventKind, Evidence, Lagged, Liveness, Member, NodeId, Outcome, Runtime, Seed, Subscription,
 };
@@ -259,6 +259,11 @@ impl<R: Runtime> Observer<R> {
     /// Drops the forgotten members that the node lists: it has fetched them since its restart, or another agent has asked.
     /// It drops each only once, since a member that returns may be listed as dead at first.
     fn drop_forgotten(&mut self, now: Millis) {
+        for id in missing_members(&self.cluster).into_iter().filter_map(|missing| missing.id) {
+            if self.to_forget.contains_key(id.name()) {
+                dismiss(&self.cluster, &id);
+            }
+        }
         self.to_forget.retain(|name, forgotten_run| {
             let Some(member) = self.cluster.member(name) else { return true };
             let mut record = lock(&self.record);

@@ -17,8 +17,10 @@ use super::row::{HOUR, Millis, Row, WAS_DRAINED};
 pub(crate) struct Ongoing {
     /// The listed members that are away, by name.
     pub(crate) members: BTreeMap<String, AbsentMember>,
-    /// The members whose deaths only the stored record knows of, each with its time.
+    /// The deaths that an earlier run has seen, each with its time. The node knows them too, unless its files lack ids.
     pub(crate) stored_deaths: BTreeMap<String, Millis>,
+    /// The absent members that nobody expects back: the drained, the forgotten and the replaced.
+    pub(crate) unexpected: BTreeSet<String>,
     /// The instances that do not serve, by service.
     pub(crate) instances: BTreeMap<String, Vec<AbsentInstance>>,
     /// The services without a serving instance, by name.
@@ -86,6 +88,7 @@ impl History {
         let mut ongoing =
             Ongoing { outages: outages(&record, now), known_seeds: record.known_seeds.clone(), ..Ongoing::default() };
 
+        ongoing.unexpected.extend(record.unexpected().map(|(name, _)| name.to_owned()));
         for (_, row) in record.member_rows.iter().filter(|(_, row)| row.is_open()) {
             for service in &row.services {
                 if let Some(outage) = ongoing.outages.get_mut(&**service)
@@ -97,6 +100,9 @@ impl History {
 
             if record.is_stored_death(row) {
                 ongoing.stored_deaths.insert(row.member.to_string(), start(row));
+            }
+            if row.why.as_deref() == Some(WAS_DRAINED) {
+                ongoing.unexpected.insert(row.member.to_string());
             }
             if record.is_listed(&row.member) {
                 let absent = AbsentMember { at_ms: start(row), zone: row.zone.clone(), services: row.services.clone() };

@@ -251,6 +251,7 @@ impl Record {
         for member in members {
             self.see(member, now);
         }
+        self.adopt_lapsed(members, survey, now);
 
         let listed: BTreeMap<&str, &Sighting> = members.iter().map(|member| (&*member.name, member)).collect();
         let unlisted: Vec<_> =

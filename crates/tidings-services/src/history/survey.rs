@@ -8,7 +8,7 @@ use super::cause::Cause;
 use crate::catalogue::Catalogue;
 use crate::catalogue::survey::{MAX_REASON_CHARS, State, survey_of};
 use crate::keys::absent::read_absences;
-use crate::keys::{ALL_IDS, Absence, is_drained, unlisted_drains};
+use crate::keys::{ALL_IDS, Absence, Role, classify, is_drained, unlisted_drains};
 
 /// What the catalogue answers at one moment.
 #[derive(Default)]
@@ -22,6 +22,8 @@ pub(super) struct Survey {
     /// The reasons of the drains whose lists are still under way, by member, service and id. Their instances may be
     /// missing.
     pub(super) unlisted_drains: BTreeMap<(String, String, String), Box<str>>,
+    /// The members and services of the deleted addresses. Empty unless a member that has ended has a lapsed instance.
+    pub(super) withdrawn: BTreeSet<(String, String)>,
 }
 
 /// An instance in a [`Survey`].
@@ -65,6 +67,14 @@ impl Survey {
         }
 
         let mut survey = Survey { lacking_keys, ..Survey::default() };
+        let has_ended_lapse = absent.values().any(|it| it.has_ended && it.cause == Some(Cause::Lapsed));
+        for member in snapshot.members.iter().filter(|_| has_ended_lapse) {
+            for (key, _) in member.state.iter_all().filter(|(_, held)| !held.is_readable()) {
+                if let Some((service, Role::Address(_))) = classify(key) {
+                    survey.withdrawn.insert((member.name().to_owned(), service));
+                }
+            }
+        }
         for member in &snapshot.members {
             for (service, id, reason) in unlisted_drains(member) {
                 let reason = format!("{reason:.MAX_REASON_CHARS$}").into();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tidings_driver::core::internal::RememberedMember;
 use tidings_driver::{Liveness, Member, NodeId, Outcome, ReportedSettings, Snapshot};
 
 use super::advice::{Remedy, advice, or_raise_timeout};
@@ -60,15 +61,6 @@ pub(super) fn problems(
         }
     }
 
-    // If all members restart before they have fetched a dead one from each other, none lists it any longer.
-    let settings = snapshot.get(&snapshot.self_id).and_then(|own| own.settings.as_ref());
-    let grace = settings.map(ReportedSettings::dead_node_grace_period).unwrap_or_default();
-    for (name, at_ms) in &ongoing.stored_deaths {
-        if snapshot.member(name).is_none() && Duration::from_millis(at_ms.abs_diff(now_ms)) < grace {
-            dead.push(Case { name, why: Some("died before this agent restarted".to_owned()), at_ms: Some(*at_ms) });
-        }
-    }
-
     let mut problems = deaths(dead, ongoing);
     problems.extend(failing_checks(checks, now_ms));
     if !suspect.is_empty() {
@@ -84,6 +76,52 @@ pub(super) fn problems(
         problems.push(warning("member-busy", are(&starved, "CPU-starved"), &starved, advice));
     }
     problems
+}
+
+/// Returns the problem of the remembered members that the node can neither find nor list as dead.
+pub(super) fn missing(
+    members: &[RememberedMember],
+    snapshot: &Snapshot,
+    ongoing: &Ongoing,
+    now_ms: u64,
+) -> Option<Problem> {
+    let name_of =
+        |member: &RememberedMember| member.id.as_ref().map_or(member.address.to_string(), |id| id.name().into());
+    let mut members = Vec::from_iter(members.iter().map(|member| (name_of(member), member)));
+    members.retain(|(name, _)| !ongoing.unexpected.contains(name));
+
+    let mut places = Vec::new();
+    let mut cases = Vec::new();
+    for (name, member) in &members {
+        places.push(format!(
+            "{} is missing at {}",
+            if member.id.is_some() { name } else { "a member" },
+            member.address
+        ));
+        cases.push(Case {
+            name,
+            why: member.last_dial.map(|outcome| why_silent(outcome, member.port_refuses)),
+            at_ms: member.silent_for.map(|silence| before(now_ms, silence)),
+        });
+    }
+
+    // The members files of earlier versions say nothing of these.
+    let settings = snapshot.get(&snapshot.self_id).and_then(|own| own.settings.as_ref());
+    let grace = settings.map(ReportedSettings::dead_node_grace_period).unwrap_or_default();
+    for (name, at_ms) in &ongoing.stored_deaths {
+        let is_known = snapshot.member(name).is_some() || members.iter().any(|(other, _)| other == name);
+        if !is_known && Duration::from_millis(at_ms.abs_diff(now_ms)) < grace {
+            places.push(format!("{name} is missing"));
+            cases.push(Case { name, why: Some("died before this agent restarted".to_owned()), at_ms: Some(*at_ms) });
+        }
+    }
+
+    let has_died = cases.len() > members.len() || members.iter().any(|(_, member)| member.is_dead);
+    let remedies = cases.iter().map(|case| Remedy::forget(case.name));
+    let advice = advice("start its agent or its host, or restore gossip to it", "If it is gone for good", remedies);
+    let severity = if has_died { Severity::Critical } else { Severity::Warning };
+    (!cases.is_empty())
+        .then(|| Problem { severity, ..warning("member-missing", first_few(&places, "; "), &cases, &advice) })
 }
 
 /// Returns whether this agent has published its broken link to a member. A notice then describes that link.
@@ -210,6 +248,7 @@ fn why_missed(member: &Member, own: &NodeId) -> String {
             let what = if port_refuses { "its port refuses connections" } else { "silent" };
             format!("{what}, heard from {}", evidence.detected_by.name())
         }
+        _ if port_refuses => "its port refuses connections".to_owned(),
         _ => "silent".to_owned(),
     }
 }

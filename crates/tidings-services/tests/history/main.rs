@@ -8,6 +8,7 @@ mod everywhere;
 mod late_keys;
 mod long_days;
 mod loops;
+mod missing;
 mod problems;
 mod random;
 mod seeds;

@@ -77,7 +77,7 @@ pub(crate) struct Site {
     cut_off: Vec<&'static str>,
     /// The host and the key of each lease that is being renewed.
     leases: BTreeSet<(&'static str, String)>,
-    _folder: TempDir,
+    folder: TempDir,
     pub(crate) sim: Sim,
 }
 
@@ -107,15 +107,8 @@ impl Site {
         sim.host(OBSERVER, move || observe(handle.clone(), path.clone(), window));
 
         let hosts = [hosts, &[SEED, OBSERVER]].concat();
-        let mut site = Site {
-            shared,
-            hosts,
-            publishers: Vec::new(),
-            cut_off: Vec::new(),
-            leases: BTreeSet::new(),
-            _folder: folder,
-            sim,
-        };
+        let mut site =
+            Site { shared, hosts, publishers: Vec::new(), cut_off: Vec::new(), leases: BTreeSet::new(), folder, sim };
         site.run(30.0);
         site
     }
@@ -224,6 +217,11 @@ impl Site {
             Simulated::sleep(Duration::from_secs(3)).await;
             node.leave().await;
         });
+    }
+
+    /// Leaves the stopped observer only the addresses of its members, as earlier versions store them.
+    pub(crate) fn remove_member_ids(&self) {
+        std::fs::remove_file(self.folder.path().join("members.last")).expect("the observer has stored members");
     }
 
     /// Makes the observer's node drop a member, as it does an hour after the member's end.

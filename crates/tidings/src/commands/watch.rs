@@ -97,6 +97,9 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
         if let Some(previous) = &data.previous {
             line.push_str(&format!(" (before: {})", visible(&previous.value)));
         }
+        if data.fetched == Some(true) {
+            line.push_str(" (written before it ended)");
+        }
     }
     Ok(line)
 }
@@ -131,6 +134,7 @@ struct Data {
     silent_for: Option<f64>,
     detected_by: Option<String>,
     port_refuses: Option<bool>,
+    fetched: Option<bool>,
 }
 
 impl Data {

@@ -18,7 +18,7 @@ fn key_changed(sequence: u64, key: &str, value: &str) -> Event {
 /// Builds a log with `events` key changes, numbered from 4.
 fn log(events: u64, value: &str) -> EventLog {
     let log = EventLog::new(own(), 3);
-    (4..4 + events).for_each(|sequence| log.push(&key_changed(sequence, "k", value), 0));
+    (4..4 + events).for_each(|sequence| log.push(&key_changed(sequence, "k", value), 0, false));
     log
 }
 
@@ -34,7 +34,7 @@ fn sequences(frames: &Bytes) -> Vec<u64> {
 #[test]
 fn event_log_reads_onward_and_skips_internal_events() {
     let log = log(2, "v");
-    log.push(&Event::new(6, EventKind::LeaveFinished { notified: 1, missing: 0 }), 0);
+    log.push(&Event::new(6, EventKind::LeaveFinished { notified: 1, missing: 0 }), 0, false);
     let Read::Frames { frames, sequence } = log.read(4, &Filter::default()) else { panic!("nothing") };
     assert_eq!((sequences(&frames), sequence), (vec![5], 6));
     let expected = "event: key-changed\nid: 7-5\ndata: {\"at_ms\":0,\"generation_id\":7,\"key\":\"k\",\"name\":\"one\",\"previous\":null,\
@@ -91,7 +91,7 @@ fn event_log_reads_in_chunks_and_shares_long_frames() {
 fn upstream_event_loss_is_reported_to_every_reader() {
     let log = log(2, "v");
     log.lose_all_before(10);
-    log.push(&key_changed(10, "k", "v"), 0);
+    log.push(&key_changed(10, "k", "v"), 0, false);
     assert_eq!(log.read(3, &Filter::default()), Read::Lagged { missed: 6, sequence: 9 });
     assert_eq!(log.read(5, &Filter::default()), Read::Lagged { missed: 4, sequence: 9 });
     let Read::Frames { frames, sequence } = log.read(9, &Filter::default()) else { panic!("nothing") };
@@ -115,7 +115,7 @@ fn resume_id_outside_this_run_counts_as_lost() {
 #[test]
 fn values_cannot_inject_lines_into_the_event_stream() {
     let log = EventLog::new(own(), 0);
-    log.push(&key_changed(1, "k\n\nevent: fake", "v\r\ndata: fake\u{2028}"), 0);
+    log.push(&key_changed(1, "k\n\nevent: fake", "v\r\ndata: fake\u{2028}"), 0, false);
     let Read::Frames { frames, .. } = log.read(0, &Filter::default()) else { panic!("nothing") };
     assert_eq!(text(&frames).lines().count(), 4, "{frames:?}");
     assert!(!text(&frames).contains('\r'));
@@ -129,7 +129,7 @@ fn filtered_stream_sleeps_through_other_keys_without_lagging() {
 
     let (mut after, mut wakes) = (0, 0);
     for number in 1..=5_000 {
-        log.push(&key_changed(number, "load", "1"), 0);
+        log.push(&key_changed(number, "load", "1"), 0, false);
         if news.borrow_and_update().has_changed() {
             let Read::Frames { sequence, .. } = log.read(after, &filter) else { panic!("lagged at {number}") };
             after = sequence;
@@ -138,7 +138,7 @@ fn filtered_stream_sleeps_through_other_keys_without_lagging() {
     }
     assert!((1..50).contains(&wakes), "{wakes}");
 
-    log.push(&key_changed(5_001, "web", "1"), 0);
+    log.push(&key_changed(5_001, "web", "1"), 0, false);
     assert!(news.has_changed().unwrap());
 }
 
@@ -153,6 +153,6 @@ fn stream_of_past_events_starts_at_its_time_or_reports_a_gap() {
     assert_eq!(starts, [6, 5, 4, 3].map(Start::After));
 
     // The oldest event falls out of the ring.
-    (7..5 + MAX_EVENTS as u64).for_each(|sequence| log.push(&key_changed(sequence, "k", "v"), 0));
+    (7..5 + MAX_EVENTS as u64).for_each(|sequence| log.push(&key_changed(sequence, "k", "v"), 0, false));
     assert_eq!([250, 350].map(|time| log.start_within(seconds(time))), [Start::After(4), Start::Lost(4)]);
 }

@@ -12,6 +12,7 @@ use axum::http::StatusCode;
 use axum::routing::put;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
+use tidings_driver::internal::misses_members;
 use tidings_services::internal::keys::{MAINTENANCE, MODE_KEY, check_id};
 use tidings_services::internal::registry::{Registrations, Scope, Step, StillServing, last_instance, still_serving};
 use tidings_services::internal::{Catalogue, MAX_REASON_CHARS};
@@ -181,7 +182,9 @@ impl Drains {
     /// Fails if there may be other members, and none confirms this node's writes. They would go on sending requests.
     async fn require_confirmed(&self) -> Result<(), Problem> {
         let cluster = &self.api.cluster;
-        if cluster.is_synced() && cluster.live_nodes().len() == 1 && cluster.dead_nodes().is_empty() {
+        // A firewall can make a running member's port refuse connections, so every absent member counts here.
+        let is_anyone_absent = !cluster.dead_nodes().is_empty() || misses_members(cluster);
+        if cluster.is_synced() && cluster.live_nodes().len() == 1 && !is_anyone_absent {
             return Ok(());
         }
         cluster.wait_for_copies(cluster.version(), 1, CONFIRMATION_TIMEOUT).await.map_err(|error| {

@@ -1,8 +1,11 @@
 //! Records when members go away, and when they return.
 
-use super::{Key, Phase, Record, Sighting, has_settled, log_return};
+use std::collections::BTreeMap;
+
+use super::{Key, Known, Phase, Record, Sighting, has_settled, log_return};
 use crate::history::cause::Cause;
 use crate::history::row::{Millis, Row, SECOND, WAS_DRAINED};
+use crate::history::survey::Survey;
 
 /// A shorter silence is no dropout: a few lost packets explain it.
 const MIN_DROPOUT: Millis = 3 * SECOND;
@@ -35,6 +38,35 @@ impl Record {
             }
         }
         self.bound_changes();
+    }
+
+    /// Takes in the members that ended before this node could meet them, if they were the last of a service, and its
+    /// instance had lapsed. Older agents report that outage too.
+    pub(super) fn adopt_lapsed(&mut self, members: &[Sighting], survey: &Survey, now: Millis) {
+        let mut last = BTreeMap::<&str, (Millis, &Sighting)>::new();
+        for member in members {
+            let Some((_, ended)) = member.end else { continue };
+            for instance in survey.of_member(&member.name).iter().filter(|it| it.cause == Some(Cause::Lapsed)) {
+                let latest = last.entry(&instance.service).or_insert((ended, member));
+                if ended > latest.0 {
+                    *latest = (ended, member);
+                }
+            }
+        }
+
+        for (service, (ended, member)) in last {
+            let is_known = self.is_listed(&member.name)
+                || self.member_rows.about((&member.name, None)).any(|(_, row)| row.run == member.run);
+            let is_successor = |other: &Sighting| {
+                let has_offered = survey.undrained_of(&other.name, service).next().is_some()
+                    || survey.withdrawn.contains(&(other.name.clone(), service.to_owned()));
+                has_offered && other.end.is_none_or(|(_, at)| at > ended)
+            };
+            if let Some((cause, _)) = member.end.filter(|_| !is_known && !members.iter().any(is_successor)) {
+                self.members.insert(member.name.clone(), Known { zone: member.zone.clone(), ..Known::default() });
+                self.begin_absence(member, cause, ended, true, now);
+            }
+        }
     }
 
     /// Notes that a process answers again after a silence that began at `from`, with or without a verdict.

@@ -2,6 +2,7 @@
 #![cfg(feature = "data-dir")]
 
 use std::fs::{self, File};
+use std::io::BufRead;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, SystemTime};
@@ -130,18 +131,48 @@ fn dead_member_is_a_problem_after_any_restart_until_it_is_forgotten() {
 
     a.stop();
     let a = start(&hosts[0]);
-    a.waits_for("db", "dead");
+    let listed = a.waits_for("db", "dead");
+    assert!(listed.to_string().contains("refus"), "{listed}");
+    let mut events =
+        a.send("GET /v1/events?since_s=60&member=db HTTP/1.1\r\nHost: localhost\r\n\r\n").lines().map(Result::unwrap);
+    let event = events.find(|line| line.starts_with("data:") && line.contains("\"db\"")).unwrap();
+    assert!(event.contains("\"fetched\":true"), "{event}");
 
     // Now nobody has the member to hand on.
     [a, b].into_iter().for_each(Agent::stop);
     let agents = hosts.each_ref().map(start);
     for agent in &agents {
         assert_eq!(eventually("the stored death", || problem(agent, "member-dead"))["members"], json!(["db"]));
+        assert!(agent.run(&["members", "--state", "dead"]).out.contains("refus"));
+        assert_eq!(agent.metric("tidings_members{state=\"dead\"}"), 1.0);
     }
 
     agents[0].run(&["forget", "--everywhere", "db"]).done();
     for agent in &agents {
         eventually("a good status", || (agent.run(&["status"]).code == Some(0)).then_some(()));
+    }
+}
+
+#[test]
+fn agent_that_misses_a_member_confirms_nothing_until_it_is_forgotten() {
+    let [host, other] = ["first", "peer"].map(Host::new);
+    let first = host.start(&[]);
+    let peer = other.start(&["--seed", &host.address]);
+    host.waits_for_file("members.last", "peer");
+    drop((first, peer));
+
+    // Another cluster's agent answers there, so the first need not wait for a minute, and has no sign of a kill either.
+    let _stranger = other.start(&["--cluster-id", "other"]);
+    let first = host.start(&[]).opened();
+    let calls = [&["broadcast", "x"][..], &["query", "x", "--wait", "100ms"], &["drain", "--force"]];
+    for (call, words) in calls.into_iter().zip(["may be cut off", "may be cut off", "no other member has confirmed"]) {
+        let refused = first.run(call);
+        assert!(refused.code != Some(0) && refused.err.contains(words), "{call:?}: {}", refused.err);
+    }
+
+    first.run(&["forget", "peer"]).done();
+    for call in [calls[0], calls[2]] {
+        first.run(call).done();
     }
 }
 

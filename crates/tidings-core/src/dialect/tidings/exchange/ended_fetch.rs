@@ -9,12 +9,14 @@ use core::time::Duration;
 
 use litemap::LiteMap;
 
+use crate::basics::id::NodeId;
 use crate::basics::time::{Moment, millis};
 use crate::dialect::tidings::Tidings;
 use crate::dialect::tidings::membership::{Sender, is_wanted};
 use crate::dialect::tidings::replication::last_writes::RoundRobin;
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
+use crate::members::Peer;
 use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Ended, Entry, Named, NodeHash, Status, entry_len};
 
@@ -98,7 +100,8 @@ impl Tidings {
         let since = knowledge.ended_since()?;
         let cursor = self.ended_fetch.cursor(member)?;
         let rows = self.membership.table.rows_from(cursor).take(MAX_SCANNED);
-        let known = rows.filter(|(_, id)| knowledge.members.get(id).is_some_and(|peer| peer.shown() != Liveness::Live));
+        let is_known = |peer: &Peer| peer.shown() != Liveness::Live && !peer.is_remembered();
+        let known = rows.filter(|(_, id)| knowledge.members.get(id).is_some_and(is_known));
         Some(Ended {
             cursor: Some(cursor),
             within_ms: millis(since.silence(at.now)),
@@ -190,11 +193,19 @@ impl Tidings {
         }
 
         let (members, mut env) = knowledge.members_reported_by(at, from.id, from.source);
-        if members.admit_ended(&mut env, &report_of(entry, id, from, Some(seen_ms)), ended_at) {
-            let hash = knowledge.hash_of(id);
-            // With a row, `follow` does not spread the member as a newcomer.
-            self.membership.table.enter(hash, id);
-            self.hear_of_copy(knowledge, at, from, hash, entry);
+        // A remembered death keeps its cause, and gets its key-values.
+        let is_remembered = members.get(id).is_some_and(|peer| peer.is_remembered() && peer.run() == Some(entry.run));
+        if !is_remembered {
+            members.yield_remembered(id);
         }
+        if is_remembered || members.admit_ended(&mut env, &report_of(entry, id, from, Some(seen_ms)), ended_at) {
+            self.enter_ended(knowledge, id);
+            self.hear_of_copy(knowledge, at, from, knowledge.hash_of(id), entry);
+        }
+    }
+
+    /// Gives a member that was admitted as ended a row, so that `follow` does not spread it as a newcomer.
+    pub(crate) fn enter_ended(&mut self, knowledge: &Knowledge, id: &NodeId) {
+        self.membership.table.enter(knowledge.hash_of(id), id);
     }
 }

@@ -280,6 +280,9 @@ impl Tidings {
         Relayed { entry, origin }: Relayed<'_>,
         heard: &mut Heard,
     ) -> bool {
+        if matches!(entry.status, Status::Live { .. }) {
+            knowledge.members.yield_remembered(id);
+        }
         let was_known = knowledge.members.get(id).is_some();
         let is_outdated = self.is_outdated_by_verdict(knowledge, from, hash, entry);
         // An accusation gives only a lower bound on the silence. It does not say that the member was alive just before.

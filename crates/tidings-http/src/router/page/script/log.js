@@ -38,6 +38,8 @@ class Log {
   /** Adds an event from the stream to the log. @param {StreamEvent} event */
   heard({ id, kind, data }) {
     if (!data) return;
+    // The last keys of a member that had ended before are no news.
+    if (data.fetched) return;
     // A member that stops publishing a write changes no shared key.
     if (kind === "key-deleted" && sharedWrite(data.key, data.previous?.value)) return;
     const isKey = kind.startsWith("key-");

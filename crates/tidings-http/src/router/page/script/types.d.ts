@@ -109,6 +109,7 @@ interface EventData {
   key?: string;
   value?: string;
   previous?: { value: string } | null;
+  fetched?: boolean;
   reachable?: number;
   known?: number;
   dialect?: string;

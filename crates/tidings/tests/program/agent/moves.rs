@@ -35,7 +35,9 @@ impl Site {
     }
 
     fn change_key(&mut self) {
-        self.agent.take().into_iter().for_each(Agent::stop);
+        if let Some(agent) = self.agent.take() {
+            agent.stop();
+        }
         self.key += 1;
         assert_eq!(run(&["keygen", &self.key_file()]).0, Some(0));
         let data_dir = format!("{}/data", self.folder.path().display());

@@ -32,6 +32,7 @@ mod routes;
 mod runtime;
 mod scrape;
 mod services;
+mod set_aside;
 mod shared;
 mod shared_store;
 mod stats;
@@ -57,8 +58,8 @@ pub mod internal {
     pub use super::mount::agent::{AgentOptions, catalogue_of, history_of, is_leaving, take_unread};
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
-    pub use super::recovery::{Decision, Recovery, SetAside, SetAsideValue};
     pub use super::routes::{unknown_path, wrong_method};
+    pub use super::set_aside::{Decision, Recovery, SetAside, SetAsideValue};
     pub use super::shared_store::SharedStore;
     pub use super::warnings::open_to_all;
     pub use super::writer::KeyWriter;

@@ -48,6 +48,13 @@ impl ReleasedPeer {
         }
     }
 
+    async fn serves_the_map(&self) {
+        for (request, answer) in [("ask", "tell"), ("fetch", "page"), ("fetch-rest", "last-page")] {
+            self.expects(request).await;
+            self.sends(answer).await;
+        }
+    }
+
     async fn sees(&self, key: &str, value: &str) {
         let name = self.participant.name();
         let seen = self.node.wait_for(|all| all.member(name).is_some_and(|it| it.get(key) == Some(value)), LIMIT);
@@ -91,10 +98,7 @@ fn keeper_serves_a_released_newcomer() {
 fn newcomer_fetches_from_a_released_keeper_and_gets_a_copy() {
     play(Some("1 open"), Vec::new(), async |peer, map| {
         peer.sees("cluster.shared", "1 opening").await;
-        for (request, answer) in [("ask", "tell"), ("fetch", "page"), ("fetch-rest", "last-page")] {
-            peer.expects(request).await;
-            peer.sends(answer).await;
-        }
+        peer.serves_the_map().await;
         map.wait_until_open(LIMIT).await.unwrap();
         assert_eq!(map.entries(), entries());
 
@@ -109,14 +113,15 @@ fn newcomer_fetches_from_a_released_keeper_and_gets_a_copy() {
 
 #[test]
 fn writes_are_published_and_read_as_released() {
-    play(None, Vec::new(), async |peer, map| {
+    play(Some("1 open"), Vec::new(), async |peer, map| {
+        // Until a node has met a participant, it publishes its writes so that nobody merges them.
+        peer.serves_the_map().await;
         map.wait_until_open(LIMIT).await.unwrap();
         map.set_stamped("ü", "a=b", 7).unwrap();
         peer.sees("cluster.shared/0", "7 2 ü=a=b").await;
         let deletion = map.delete("ü").unwrap();
         peer.sees("cluster.shared/0", &format!("{} 2 ü", deletion.stamp)).await;
 
-        peer.node.set("cluster.shared", "1 open").unwrap();
         let mut changes = map.changes("ö");
         for (text, expected) in [("7 2 ö=a=b", entry("ö", Some("a=b"), 7)), ("8 2 ö", entry("ö", None, 8))] {
             peer.node.set("cluster.shared/0", text).unwrap();

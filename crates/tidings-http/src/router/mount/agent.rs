@@ -12,7 +12,7 @@ use crate::router::access::TokenSource;
 use crate::router::api::ReloadRequest;
 use crate::router::diagnostics::Diagnostics;
 use crate::router::inbox::UnreadMessage;
-use crate::router::recovery::Recovery;
+use crate::router::set_aside::Recovery;
 use crate::router::shared_store::SharedStore;
 use crate::router::writer::KeyWriter;
 

@@ -177,17 +177,22 @@ fn every_call_keeps_its_bound_under_every_hang() {
         // A drain takes seconds, and needs nothing but the runtime.
         for (name, bound, call) in CALLS.into_iter().filter(|(name, ..)| *name != "drain" || hang == Hang::IdleRuntime)
         {
-            let (case, (sender, took)) = (format!("{name} under {hang:?}"), mpsc::channel());
-            thread::Builder::new().name(case.clone()).spawn(move || sender.send(time_under(hang, call))).unwrap();
-            cases.push((case, Duration::from_millis(bound), took));
+            cases.push((format!("{name} under {hang:?}"), Duration::from_millis(bound), hang, call));
         }
     }
 
-    let end = Instant::now() + 2 * SLACK;
-    cases.retain(|(_, bound, took)| {
-        !took.recv_timeout(end.saturating_duration_since(Instant::now())).is_ok_and(|took| took <= *bound + SLACK)
-    });
-    assert_eq!(Vec::from_iter(cases.into_iter().map(|(case, ..)| case)), [] as [String; 0]);
+    // Each case has two runtimes and two nodes, and macOS allows a process only 256 open files.
+    for cases in cases.chunks(3) {
+        let running = Vec::from_iter(cases.iter().cloned().map(|(case, bound, hang, call)| {
+            let (sender, took) = mpsc::channel();
+            thread::Builder::new().name(case.clone()).spawn(move || sender.send(time_under(hang, call))).unwrap();
+            (case, bound, took)
+        }));
+        for (case, bound, took) in running {
+            let took = took.recv_timeout(2 * SLACK);
+            assert!(took.is_ok_and(|took| took <= bound + SLACK), "{case}: {took:?}");
+        }
+    }
 }
 
 /// Starts a node whose shutdown would wait an hour for its hooks, and makes a hook call `stop`.

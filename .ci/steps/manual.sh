@@ -37,7 +37,7 @@ step_operations() {
 step_oracles() (
     need_systemd_and_openssl
     need_go
-    run cargo test --locked "${workspace[@]}" --features tidings-operations/oracles --test oracles
+    run cargo test --locked "${workspace[@]}" --test oracles
 )
 
 # The clusters of both tutorials against other hosts, users and clusters.

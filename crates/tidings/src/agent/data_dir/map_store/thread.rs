@@ -160,7 +160,9 @@ impl MapThread {
                 info!("the members are the same as before, so the agent merges its stored shared keys");
                 restore_map(map, &entries, false);
             } else if has_refused_saved(map) {
-                file.set_foreign(entries.iter().map(|it| ((Section::Map, Arc::clone(&it.key)), it.clone())).collect());
+                // A deletion that was made alone concerns no cluster's value, so restoring must not apply it.
+                let kept = entries.iter().filter(|it| it.value.is_some() || !file.is_written_alone());
+                file.set_foreign(kept.map(|it| ((Section::Map, Arc::clone(&it.key)), it.clone())).collect());
             }
             status.has_decided.store(true, Ordering::SeqCst);
 

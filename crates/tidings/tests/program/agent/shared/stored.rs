@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::agent::Agent;
 use crate::agent::data_dir::{Directory, FULL};
-use crate::support::{DEADLINE, cluster_id, eventually, field, http_client};
+use crate::support::{DEADLINE, cluster_id, eventually, field, http_client, run};
 
 impl Directory {
     pub(in crate::agent) fn sharing(&self, more: &[&str]) -> Agent {
@@ -157,6 +157,27 @@ fn damaged_file_keeps_its_intact_rows_and_does_not_stop_the_start() {
         expected["new"] = "y".into();
         assert_eq!(directory.sharing(&[]).shared(), expected);
     }
+}
+
+#[test]
+fn deletion_that_was_made_alone_is_not_restored_into_a_cluster() {
+    let seed = Agent::sharing("seed", &[]);
+    let peer = Agent::joining("peer", &seed, &["--shared"]).opened();
+    peer.share("limit", "cluster");
+
+    let directory = Directory::new();
+    let lone = directory.sharing(&[]);
+    assert_eq!(run(&["shared", "delete", "limit", "--api", &lone.http()]).0, Some(0));
+    lone.share("trial", "lone");
+    lone.stop();
+
+    let agent = directory.sharing(&["--seed", field(&seed.ready, "address")]);
+    let aside = eventually("a value that is set aside", || {
+        agent.call("GET", "/v1/recovery", b"").json["values"].as_array().filter(|it| !it.is_empty()).cloned()
+    });
+    assert_eq!(Vec::from_iter(aside.iter().map(|it| it["key"].clone())), [json!("trial")]);
+    assert_eq!(run(&["recover", "--restore", "--api", &agent.http()]).0, Some(0));
+    assert_eq!(agent.shared(), json!({"limit": "cluster", "trial": "lone"}));
 }
 
 #[test]

@@ -21,7 +21,7 @@ use crate::runtime::signal::Signal;
 
 const MEMBERS_MISSING: Topic = Topic {
     code: "members-missing",
-    advice: "restore gossip to this node; if those members are gone for good, stop it, and delete its members file",
+    advice: "restore gossip to this node; if those members are gone for good, forget them",
 };
 /// How long a restarted node may look for its members before that is worth a notice.
 const TIME_TO_REJOIN: Duration = Duration::from_secs(10);

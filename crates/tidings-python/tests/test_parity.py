@@ -35,6 +35,7 @@ HANDLE_LACKS = {
 }
 
 BUILDER_LACKS = {
+    "from_settings": "the constructor takes the settings",
     "network": "takes an object that implements a Rust trait",
     "connect_timeout": PROTOCOL,
     "detection": PROTOCOL,

@@ -129,7 +129,7 @@ fn huge_settings_and_token_files_are_refused() {
     let path = file.path().to_str().unwrap();
     for (bytes, words) in [((16 << 20) + 1, "limit of 16 MiB"), (16 << 20, "NUL characters")] {
         file.as_file().set_len(bytes).unwrap();
-        tidings(&["agent", "--print-config", "--config", path]).failed(2, &[path, "limit of 128 KiB"]);
+        tidings(&["agent", "--print-config", "--config", path]).failed(2, &[path, &words.replace("16 MiB", "128 KiB")]);
         tidings(&[
             "agent",
             "--name",

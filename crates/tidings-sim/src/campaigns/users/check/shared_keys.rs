@@ -173,7 +173,7 @@ impl History {
 
             let entries = self.sharing.entries_of(&participant.map);
             let gone = participant.held.extract_if(.., |key, _| entries.iter().all(|entry| entry.key != *key));
-            // "A write that a node makes before it has ever met a participant"
+            // "a write that a node makes before it has ever met a participant"
             for (_, (last, _)) in
                 Vec::from_iter(gone.filter(|(_, (last, _))| !self.sharing.written_alone.contains(last)))
             {
@@ -243,7 +243,7 @@ impl History {
         let Some(synced_at) = self.processes[me].synced_at else { return };
         let start = elapsed().saturating_sub(DETECTION);
         let has_stopped = self.processes.iter().any(|process| process.stopped_at().is_some_and(|at| at > start));
-        // "unless the last participant with entries stopped while a node was fetching them"
+        // "The map stays closed if the last participant with entries stopped while a node was fetching them"
         let with_entries =
             self.sharing.participants.iter().filter(|(_, it)| it.opened_at.is_some() && !it.held.is_empty());
         let (running, stopped): (Vec<_>, Vec<_>) = with_entries.partition(|(it, _)| self.processes[**it].is_running());

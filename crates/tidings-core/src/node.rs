@@ -71,9 +71,6 @@ pub struct Node {
     input_gaps: InputGaps,
     next_round: Instant,
     leaving: Option<Leaving>,
-    /// Whether the user has asked an endpoint with a shared map to leave. Endpoints are not recorded.
-    #[cfg_attr(feature = "record", serde(skip))]
-    awaits_handover: bool,
 }
 
 impl Node {
@@ -121,7 +118,6 @@ impl Node {
             input_gaps: InputGaps::default(),
             next_round: first_round,
             leaving: None,
-            awaits_handover: false,
         };
 
         node.datagrams.set_max_bytes(carriers.max_datagram_bytes);

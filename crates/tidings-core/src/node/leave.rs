@@ -27,7 +27,7 @@ impl Node {
     pub fn leave(&mut self, now: Instant) {
         // Only an endpoint reserves these keys. Its map then notices the wish, and says the farewell.
         if self.knowledge.own.reserves_map_keys {
-            self.awaits_handover = true;
+            self.knowledge.own.awaits_handover = true;
         } else {
             self.say_farewell(now);
         }
@@ -35,7 +35,7 @@ impl Node {
 
     /// Returns whether [`Node::leave`] was called.
     pub(crate) fn is_leaving(&self) -> bool {
-        self.awaits_handover || self.knowledge.own.has_left()
+        self.knowledge.own.awaits_handover || self.knowledge.own.has_left()
     }
 
     pub(crate) fn say_farewell(&mut self, now: Instant) {

@@ -214,7 +214,9 @@ fn check_writable(own: &OwnState, key: &str) -> Result<(), SetError> {
     if own.reserves_map_keys && is_map_key(key) {
         return Err(SetError::ReservedKey { key: key.into() });
     }
-    if own.has_left() { Err(SetError::Left) } else { Ok(()) }
+    // The map lifts the reservation for its own writes.
+    let is_leaving = own.has_left() || (own.awaits_handover && own.reserves_map_keys);
+    if is_leaving { Err(SetError::Left) } else { Ok(()) }
 }
 
 fn check_limits(knowledge: &Knowledge, own: &OwnState, write: Write<'_>, lifetime: Lifetime) -> Result<(), SetError> {

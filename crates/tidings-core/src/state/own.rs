@@ -240,6 +240,9 @@ pub(crate) struct OwnState {
     /// Whether the user's writes of the shared map's keys are refused. Only an endpoint sets it, and none is recorded.
     #[cfg_attr(feature = "record", serde(skip))]
     pub(crate) reserves_map_keys: bool,
+    /// Whether the user has asked such an endpoint to leave. Until its farewell, only the map may still write.
+    #[cfg_attr(feature = "record", serde(skip))]
+    pub(crate) awaits_handover: bool,
 }
 
 impl OwnState {

@@ -107,6 +107,7 @@ fn leave_hands_the_map_over_or_soon_gives_up() {
         }
         let now = net.now();
         net[0].node_mut().leave(now);
+        assert_eq!(net[0].node_mut().set(now, "late", "1", Lifetime::Forever), Err(SetError::Left));
         net.run_until(SECOND * 2, |net| has_left(net, 0));
         assert_eq!(net[1].shared_map().map(|map| map.stats().values), has_successor.then_some(20));
         let handover = if has_successor { MapHandover::Complete } else { MapHandover::NoSuccessor };

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use super::api::ClusterApi;
 use super::keys::not_leaving;
 use super::problem::Problem;
-use super::set_aside::{Decision, SetAside};
+use super::set_aside::SetAside;
 
 pub(super) async fn list(State(api): State<ClusterApi>) -> Json<SetAside> {
     Json(api.recovery.as_ref().map(|recovery| recovery.list()).unwrap_or_default())

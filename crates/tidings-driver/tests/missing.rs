@@ -53,7 +53,7 @@ impl Site {
 
     fn is_write_replicated(&mut self, node: &Cluster) -> bool {
         let node = node.clone();
-        let version = node.set("written", &format!("{:?}", self.sim.elapsed())).expect("the write fits");
+        let version = node.set("written", format!("{:?}", self.sim.elapsed())).expect("the write fits");
         self.sim.block_on(MINUTE, async move { node.wait_until_replicated(version, 10 * SECOND).await.is_ok() })
     }
 }

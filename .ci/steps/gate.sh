@@ -107,5 +107,5 @@ step_api() {
 
 step_lints() {
     lint_workspace
-    PYO3_NO_PYTHON=1 CARGO_TARGET_DIR=$target lint --manifest-path "$python"
+    PYO3_NO_PYTHON=1 PYO3_BUILD_EXTENSION_MODULE=1 CARGO_TARGET_DIR=$target lint --manifest-path "$python"
 }

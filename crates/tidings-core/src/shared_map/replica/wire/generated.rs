@@ -55,9 +55,11 @@ pub enum KindPb {
     Offer = 3,
     /// Asks for the next page of the buckets that differ.
     Fetch = 4,
+    /// A PAGE without entries ends the fetch too. Its sender has more entries, but cannot give them yet.
     Page = 5,
     LastPage = 6,
-    /// Asks the recipient to merge an entry, and to answer with STORED.
+    /// Asks the recipient to merge an entry, and to answer with STORED. A recipient that is leaving ignores a STORE
+    /// without an entry.
     Store = 7,
     Stored = 8,
 }

@@ -42,7 +42,8 @@
 //! assert!(!left.timed_out);
 //! ```
 //!
-//! [`each_seed`] runs a test on many seeds, and [`Sim::print_log`] shows what the hosts did.
+//! [`Sim::schedule`] injects a fault later, while the test waits. [`each_seed`] runs a test on many seeds, and
+//! [`Sim::print_log`] shows what the hosts did.
 //!
 //! # What is simulated
 //!

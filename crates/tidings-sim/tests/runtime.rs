@@ -2,6 +2,7 @@
 
 mod ending;
 mod network;
+mod schedule;
 mod tcp;
 
 use std::sync::Arc;

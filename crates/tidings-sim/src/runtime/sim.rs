@@ -1,6 +1,7 @@
 //! The interface of the simulation for tests.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::fmt;
 use std::future::Future;
 use std::process::{ExitCode, Termination};
@@ -32,10 +33,13 @@ pub struct Sim {
     pub(super) executor: Executor,
     /// The software of each host, by index.
     software: Vec<Software>,
+    /// In order of time, and then of the calls that scheduled them.
+    scheduled: VecDeque<(Instant, Action)>,
     log: Option<Log>,
 }
 
 type Software = Box<dyn Fn() -> Program>;
+type Action = Box<dyn FnOnce(&mut Sim)>;
 
 /// The reason why `Sim::advance` returned.
 enum Stop {
@@ -65,6 +69,7 @@ impl Sim {
             links,
             executor: Executor::new(random),
             software: vec![Box::new(|| Box::pin(async {}))],
+            scheduled: VecDeque::new(),
             log: None,
         }
     }
@@ -104,9 +109,25 @@ impl Sim {
         S: Fn() -> F + 'static,
         F: Future<Output: Termination> + 'static,
     {
+        self.stopped_host(name, software);
+        self.start(self.index(name));
+    }
+
+    /// Like [`host`](Sim::host), but the software does not run until a [`restart`](Sim::restart). Meanwhile the host's name
+    /// resolves, faults can name it, and it refuses connections.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the name is already in use, or is `localhost` or `test`, which are reserved.
+    #[track_caller]
+    pub fn stopped_host<F, S>(&mut self, name: &str, software: S)
+    where
+        S: Fn() -> F + 'static,
+        F: Future<Output: Termination> + 'static,
+    {
         let is_taken = engine::existing(|engine| engine.resolve(name).is_ok());
         assert!(!is_taken, "host {name:?}: the name is taken, or is an address; choose another one");
-        let host = engine::existing(|engine| engine.add_host(name));
+        engine::existing(|engine| engine.add_host(name));
         self.software.push(Box::new(move || {
             let software = software();
             Box::pin(async move {
@@ -115,7 +136,26 @@ impl Sim {
                 assert!(code == ExitCode::SUCCESS, "its software ended with an error, which is printed above");
             })
         }));
-        self.start(host);
+    }
+
+    /// Runs `action` once `delay` has passed, in the middle of whichever call lets that time pass. Use it to inject a fault
+    /// while the test waits for something else. Actions for the same moment run in the order of these calls.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use tidings_sim::runtime::{Sim, is_running};
+    /// let mut sim = Sim::new(7);
+    /// sim.host("web", std::future::pending::<()>);
+    /// sim.schedule(Duration::from_secs(5), |sim| sim.crash("web"));
+    /// assert_eq!(sim.run_until(Duration::from_secs(60), || !is_running("web")), Duration::from_secs(5));
+    /// ```
+    ///
+    /// An action may schedule others. If it lets time pass itself, the interrupted call goes on only afterwards. An action
+    /// whose time never comes does not run.
+    pub fn schedule(&mut self, delay: Duration, action: impl FnOnce(&mut Sim) + 'static) {
+        let at = Instant::ZERO + self.elapsed() + delay;
+        let position = self.scheduled.partition_point(|(other, _)| *other <= at);
+        self.scheduled.insert(position, (at, Box::new(action)));
     }
 
     pub(super) fn start(&mut self, host: usize) {
@@ -144,7 +184,7 @@ impl Sim {
     pub fn run_for(&mut self, duration: Duration) {
         let until = Instant::ZERO + self.elapsed() + duration;
         self.advance(until, || false);
-        engine::existing(|engine| engine.at = until);
+        engine::existing(|engine| engine.at = engine.at.max(until));
     }
 
     /// Lets time pass until `is_met` returns `true`, and returns the elapsed time. The condition is checked after
@@ -210,13 +250,24 @@ impl Sim {
                 let name = engine::existing(|engine| engine.hosts[host].name.clone());
                 panic!("host {name:?}, {self}: {message}");
             }
+            let now = Instant::ZERO + self.elapsed();
+            if let Some((_, action)) = self.scheduled.pop_front_if(|(at, _)| *at <= now) {
+                action(self);
+                continue;
+            }
+
             if is_met() {
                 return Stop::Met;
             }
-            if engine::existing(|engine| engine.is_still()) {
+            if self.scheduled.is_empty() && engine::existing(|engine| engine.is_still()) {
                 return Stop::Still;
             }
-            if !engine::existing(|engine| engine.happen(until)) {
+            // An action may have let time pass beyond the limit.
+            if now > until {
+                return Stop::Late;
+            }
+            let next_action = self.scheduled.front().map(|(at, _)| *at).filter(|at| *at <= until);
+            if !engine::existing(|engine| engine.happen(next_action.unwrap_or(until))) && next_action.is_none() {
                 return Stop::Late;
             }
         }
@@ -256,6 +307,8 @@ impl Drop for Sim {
         if thread::panicking() {
             eprintln!("this was {self}");
         }
+        // An action may own a node, whose drop needs the engine.
+        self.scheduled.clear();
         (0..self.software.len()).for_each(|host| self.executor.stop(host));
         engine::existing(Engine::end);
     }

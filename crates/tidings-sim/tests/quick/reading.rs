@@ -73,6 +73,8 @@ fn each_line_has_the_virtual_time_and_its_host() {
         sim.print_log();
         // As another test would, which prints no log.
         thread::spawn(work).join().unwrap();
+        // A node that is not named after its host. It starts last, so that the other lines keep their times.
+        sim.schedule(20 * SECOND, |sim| drop(sim.block_on(SECOND, Cluster::builder("test-1").start()).unwrap()));
         return faults(&mut sim);
     }
 
@@ -102,10 +104,12 @@ fn each_line_has_the_virtual_time_and_its_host() {
     ] {
         assert_eq!(lines.iter().filter(|line| *line == expected).count(), 1, "{expected} in\n{log}");
     }
-    assert!(lines.iter().any(|line| line.contains("s b INFO node{id=b")), "no line of the library in\n{log}");
+    assert!(lines.iter().any(|line| line.contains("s b INFO tidings_driver")), "no line of the library in\n{log}");
+    assert!(!log.contains("node{id=b"), "{log}");
+    assert!(lines.iter().any(|line| line.contains("s test INFO node{id=test-1-")), "{log}");
 
     let (_, log) = child("each_line_has_the_virtual_time_and_its_host", &[("RUST_LOG", "quick=info")]);
-    assert!(log.contains("working") && log.contains("the process crashes") && !log.contains("node{"), "{log}");
+    assert!(log.contains("working") && log.contains("the process crashes") && !log.contains("tidings_driver"), "{log}");
 }
 
 #[test]

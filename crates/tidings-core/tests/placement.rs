@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use tidings_core::internal::Carriers;
+use tidings_core::internal::{Candidates, Carriers};
 use tidings_core::{Address, Config, Instant, Lifetime, Liveness, Member, Node, NodeId, Snapshot};
 
 const KEYS: usize = 100_000;
@@ -73,6 +73,15 @@ fn placement_matches_the_test_vectors() {
         assert_eq!(Value::from(distinct), vector["distinct_owners"], "{vector}");
         let both = names(snapshot.owners_distinct(key, usize::MAX, "zone", weight));
         assert_eq!(Value::from(both), vector["distinct_weighted_owners"], "{vector}");
+
+        let candidates = || Candidates(snapshot.live().map(|member| (member.name().as_bytes(), member)));
+        for count in [0, 1, 2, 3, 4, usize::MAX] {
+            let first = |field: &str| Value::from_iter(vector[field].as_array().unwrap().iter().take(count).cloned());
+            let spread = names(candidates().owners_spread(key.as_bytes(), count, "zone", |_| 1));
+            assert_eq!(Value::from(spread), first("spread_owners"), "{vector}");
+            let both = names(candidates().owners_spread(key.as_bytes(), count, "zone", weight));
+            assert_eq!(Value::from(both), first("spread_weighted_owners"), "{vector}");
+        }
     }
 }
 

@@ -5,6 +5,7 @@ mod hold;
 mod list;
 mod members;
 mod placement;
+mod rebalancer;
 mod roster;
 pub(crate) mod selector;
 mod survey;
@@ -20,7 +21,8 @@ use tidings_core::{Instant, Member};
 
 pub use self::list::MemberList;
 pub use self::members::MemberIter;
-pub use self::placement::{Handover, Placement};
+pub use self::placement::{Handover, Placement, TooFewOwners};
+pub use self::rebalancer::{Rebalancer, Transfer};
 use self::selector::Selector;
 use self::task::Groups;
 use self::tracker::Tracker;
@@ -163,12 +165,18 @@ impl fmt::Debug for Group {
     }
 }
 
-/// Returns a number that grows whenever [`load`](Group::load) may return another list of an indexed group, at a fraction
-/// of its cost. For tidings-services, which keeps what it derives from a list.
+/// Returns a number that grows whenever [`load`](Group::load) may return a list that would end a wait in
+/// [`changed`](Group::changed), at a fraction of its cost. For tidings-services, which keeps what it derives from a list.
 #[must_use]
 #[inline]
 pub fn group_revision(group: &Group) -> u64 {
     group.0.revision()
+}
+
+/// Returns whether two lists of a group differ at most in keys that it has not chosen. For tidings-services.
+#[must_use]
+pub fn is_same_edition(one: &MemberList, other: &MemberList) -> bool {
+    one.is_same_edition(other)
 }
 
 /// Returns the members whose holds have yet to begin, each with that time. For the agent, which stores them.

@@ -9,7 +9,7 @@ pub use crate::runtime::segments::announce_segment_size;
 
 // For tidings-services, whose lookups they make cheaper or let the agent store.
 pub use crate::cluster::internal::{indexed_group, lacking_first_keys, sleep};
-pub use crate::group::{group_revision, upcoming_holds};
+pub use crate::group::{group_revision, is_same_edition, upcoming_holds};
 pub use crate::node::first_keys::TIME_FOR_KEYS;
 pub use crate::runtime::blocking::pooled;
 

@@ -79,7 +79,7 @@ pub use error::tls::TlsError;
 pub use error::wait::WaitError;
 pub use events::death::Death;
 pub use events::watch::Watch;
-pub use group::{Group, Handover, MemberIter, MemberList, Placement};
+pub use group::{Group, Handover, MemberIter, MemberList, Placement, Rebalancer, TooFewOwners, Transfer};
 pub use map::{SharedChanges, SharedError, SharedMap};
 pub use node::bus::subscription::{Lagged, Subscription};
 pub use node::report::{LeaveReport, ShutdownReport};

@@ -7,6 +7,7 @@ mod holding;
 mod indexed;
 mod lists;
 mod placement;
+mod rebalancer;
 mod truth;
 mod values;
 mod waking;

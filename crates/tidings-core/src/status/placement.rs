@@ -119,10 +119,28 @@ impl<'a, I: Iterator<Item = (&'a [u8], &'a Member)>> Candidates<I> {
         distinct: &str,
         weight: impl FnMut(&Member) -> u32,
     ) -> Vec<&'a Member> {
-        let mut taken = BTreeSet::new();
-        let ranked = self.owners_weighted(key, usize::MAX, weight).into_iter();
-        ranked.filter(|&member| member.get(distinct).is_some_and(|value| taken.insert(value))).take(count).collect()
+        self.owners_weighted(key, usize::MAX, weight).extract_if(.., first_of_each(distinct)).take(count).collect()
     }
+
+    /// The owners of [`owners_distinct`](Candidates::owners_distinct), and then the best of the other candidates.
+    pub fn owners_spread(
+        self,
+        key: &[u8],
+        count: usize,
+        spread: &str,
+        weight: impl FnMut(&Member) -> u32,
+    ) -> Vec<&'a Member> {
+        let mut rest = self.owners_weighted(key, usize::MAX, weight);
+        let mut owners = Vec::from_iter(rest.extract_if(.., first_of_each(spread)).take(count));
+        owners.extend(rest.into_iter().take(count - owners.len()));
+        owners
+    }
+}
+
+/// Returns a filter that passes the first member with each value of `key`.
+fn first_of_each<'a>(key: &str) -> impl FnMut(&mut &'a Member) -> bool {
+    let mut taken = BTreeSet::new();
+    move |&mut member| member.get(key).is_some_and(|value| taken.insert(value))
 }
 
 /// Like [`Snapshot::owners_weighted`], for a caller that has only the names of the live members, each with its weight. Pass

@@ -199,7 +199,7 @@ impl MemberList {
     }
 
     #[inline]
-    fn candidates(&self) -> Candidates<impl Iterator<Item = (&[u8], &Member)>> {
+    pub(super) fn candidates(&self) -> Candidates<impl Iterator<Item = (&[u8], &Member)>> {
         Candidates(self.0.names.iter().map(|name| name.as_bytes()).zip(self))
     }
 }

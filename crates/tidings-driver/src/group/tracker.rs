@@ -39,8 +39,8 @@ pub(super) struct Tracker {
     /// Notified after each new edition of the list.
     pub(super) published: Event,
     list: ArcSwap<List>,
-    /// How many lists were published.
-    lists: AtomicU64,
+    /// How many editions of the list were published.
+    editions: AtomicU64,
     pub(super) observer: Observer,
     /// How many of the observer's own changes the list includes.
     own_changes: AtomicU64,
@@ -68,7 +68,7 @@ impl Tracker {
             groups: Arc::clone(groups),
             published: Event::new(),
             list: ArcSwap::default(),
-            lists: AtomicU64::new(0),
+            editions: AtomicU64::new(0),
             observer: shared.bus.observers.add(selector.interest_of_group()),
             own_changes: AtomicU64::new(0),
             writes: AtomicU64::new(u64::MAX),
@@ -103,7 +103,7 @@ impl Tracker {
 
     #[inline]
     pub(super) fn revision(&self) -> u64 {
-        self.lists.load(Ordering::Acquire) + self.observer.own_changes()
+        self.editions.load(Ordering::Acquire) + self.observer.own_changes()
     }
 
     #[inline]
@@ -291,8 +291,8 @@ impl Tracker {
         drop(old);
 
         self.list.store(Arc::new(new));
-        self.lists.fetch_add(1, Ordering::Release);
         if is_new_edition {
+            self.editions.fetch_add(1, Ordering::Release);
             self.published.notify(usize::MAX);
         }
     }

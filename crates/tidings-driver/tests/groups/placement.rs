@@ -46,6 +46,38 @@ fn only_a_listed_server_that_is_no_owner_may_drop_a_key() {
 }
 
 #[test]
+fn spread_fills_up_where_distinct_is_refused() {
+    let mut world = World::new("a b c");
+    ["a", "b"].into_iter().for_each(|name| world.set(name, "zone", "x"));
+    world.run(3);
+    let group = backends(&world.node("proxy"));
+    let refusal = |placement: Placement| placement.try_owners("key").expect_err("too few owners").to_string();
+
+    let in_one_zone = group.load().placement(2).spread("zone");
+    assert!(in_one_zone.try_owners("key").is_ok_and(|owners| owners.len() == 2));
+    assert_eq!(
+        refusal(group.load().placement(2).distinct("zone")),
+        r#"too few owners: 1 of 2; start servers with other values of "zone", or place keys with `spread`"#
+    );
+    assert_eq!(
+        refusal(group.load().placement(4).spread("zone")),
+        "too few owners: 3 of 4; start more servers, or restore this node's gossip with them"
+    );
+    assert_eq!(
+        refusal(group.load().placement(2).spread("zone").weighted(|member| (member.name() == "c").into())),
+        "too few owners: 1 of 2; give more servers a weight above 0"
+    );
+
+    world.set("c", "zone", "y");
+    world.run(3);
+    let (spread, distinct) = (group.load().placement(2).spread("zone"), group.load().placement(2).distinct("zone"));
+    assert!(!spread.has_same_owners(&in_one_zone) && !spread.has_same_owners(&distinct));
+    for key in (0..50).map(|key| key.to_string()) {
+        assert_eq!(spread.try_owners(&key), Ok(distinct.owners(&key)));
+    }
+}
+
+#[test]
 fn key_without_an_owner_has_no_handover() {
     let world = World::new("a");
     let group = backends(&world.node("a"));

@@ -5,4 +5,3 @@ pub mod retry;
 pub mod served_by;
 pub mod tls;
 pub mod web;
-pub mod zones;

@@ -11,6 +11,7 @@ mod restored;
 pub(crate) mod saved;
 pub(crate) mod service;
 pub(crate) mod survey;
+mod zone;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -464,7 +465,9 @@ impl Shared {
     }
 
     fn group(&self, name: String, keys: BTreeSet<String>) -> Arc<ServiceGroup> {
-        Arc::new(ServiceGroup::new(&self.cluster, &self.locality, name, keys, self.hold))
+        // Only programs read the other keys. An agent's lookups must not lock the node for them.
+        let shows_other_keys = self.requested.is_some();
+        Arc::new(ServiceGroup::new(&self.cluster, &self.locality, name, keys, shows_other_keys, self.hold))
     }
 }
 

@@ -48,6 +48,9 @@ const PAUSE_BETWEEN_TRIES: Duration = Duration::from_millis(100);
 /// - A call that fails, expires or is dropped ejects its instance, if that has answered nobody meanwhile. An error of the
 ///   connection always does. An ejected instance is the last choice for 1 s. Each repetition doubles that time, up to
 ///   10 s, and an answer ends it. If the remaining instances fail too, at most half stay ejected.
+/// - If the service [prefers](Service::prefer) a zone, the balancer also connects to the other instances. They get calls
+///   while no near one is connected, ready and not ejected, or while the best near one has four open calls and has been
+///   silent for 0.1 s.
 /// - Every response that is no failure is an answer.
 /// - If a call gets no response, and its instance has answered nobody meanwhile, the balancer connects again: always
 ///   after an error of the connection, and otherwise at most every 10 s. Success replaces the connection. Failure

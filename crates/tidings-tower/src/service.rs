@@ -25,7 +25,7 @@ use tracing::warn;
 /// service must reconnect by itself.
 ///
 /// A balancer keeps its services while the list is [inconclusive](Instances::is_inconclusive), and after the node has
-/// stopped.
+/// stopped. It does not get the [fallback](Instances::fallback) of a service that prefers a zone.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -63,9 +63,17 @@ pub struct DiscoverService<F> {
 
 /// What a connection leads to. A server that restarts at its old address has closed its connections.
 #[derive(PartialEq)]
-struct Server {
+pub(crate) struct Server {
     address: Address,
     process: Option<u64>,
+}
+
+/// Returns the instances and then the fallback, each with its key and its server.
+pub(crate) fn servers(instances: &Instances) -> impl Iterator<Item = (String, Server, &Instance)> {
+    instances.iter().chain(instances.fallback()).zip(processes(instances)).map(|(instance, &process)| {
+        let key = format!("{}/{}", instance.member(), instance.id());
+        (key, Server { address: instance.address().clone(), process }, instance)
+    })
 }
 
 // The closure is never pinned.
@@ -75,9 +83,7 @@ impl<F> DiscoverService<F> {
     /// Queues the differences. Additions come first, so that the balancer is never empty in between.
     fn compare(&mut self, instances: &Instances) {
         let mut former = std::mem::take(&mut self.known);
-        for (instance, &process) in instances.iter().zip(processes(instances)) {
-            let server = Server { address: instance.address().clone(), process };
-            let key = format!("{}/{}", instance.member(), instance.id());
+        for (key, server, instance) in servers(instances).take(instances.len()) {
             if former.remove(&key).as_ref() != Some(&server) {
                 self.pending.push_back(Change::Insert(key.clone(), instance.clone()));
             }

@@ -33,7 +33,6 @@ fn readme_prints_the_whole_program_and_the_recipes() {
         include_str!("../../src/recipes/served_by.rs"),
         include_str!("../../src/recipes/tls.rs"),
         include_str!("../../src/recipes/web.rs"),
-        include_str!("../../src/recipes/zones.rs"),
     ] {
         assert!(page.contains(&format!("```rust\n{file}```")), "{file}");
     }

@@ -12,7 +12,7 @@ use http::{StatusCode, Uri};
 use tidings_examples::balanced::dial;
 use tidings_examples::balanced::rpc::greeter_client::GreeterClient;
 use tidings_examples::balanced::rpc::greeter_server::{Greeter, GreeterServer};
-use tidings_examples::recipes::{retry, served_by, tls, web, zones};
+use tidings_examples::recipes::{retry, served_by, tls, web};
 use tidings_services::{Instance, Offer, Service, Services};
 use tidings_tokio::Cluster;
 use tidings_tower::Balancer;
@@ -175,34 +175,6 @@ async fn reqwest_avoids_a_closed_port_and_a_broken_server() {
     until("it is ejected", async || {
         streak = if call().await { streak + 1 } else { 0 };
         streak == 10
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn client_prefers_its_zone_while_that_has_instances() {
-    let (near, far) = (Worker::new("near", Code::Ok), Worker::new("far", Code::Ok));
-    let addresses = [&near, &far].map(|worker| worker.serve(Server::builder()));
-    let (node, all, _offers) = offer(&addresses[1..]).await;
-    let zone = Services::new(&node).find("eu-1.greeter").unwrap();
-    let mut client = GreeterClient::new(zones::prefer(&node, zone.clone(), all));
-    let mut expect = async |name: &str| {
-        for _ in 0..10 {
-            assert_eq!(client.greet("Ada".to_owned()).await.unwrap().into_inner(), format!("{name} greets Ada"));
-        }
-    };
-    expect("far").await;
-
-    let neighbour = Cluster::builder("near").cluster_id("recipes").seed(node.local_addr()).start().await.unwrap();
-    let services = Services::new(&neighbour);
-    let _offers = ["greeter", "eu-1.greeter"].map(|name| services.offer(name, addresses[0]).unwrap());
-    until("the zone is listed", async || zone.load().len() == 1).await;
-    expect("near").await;
-
-    neighbour.shutdown().await;
-    until("the zone is lost", async || zone.load().iter().all(Instance::is_held)).await;
-    until("calls leave the zone", async || {
-        client.greet("Ada".to_owned()).await.unwrap().into_inner() == "far greets Ada"
     })
     .await;
 }

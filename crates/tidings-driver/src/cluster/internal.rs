@@ -105,12 +105,13 @@ pub fn dismiss<R>(cluster: &Cluster<R>, id: &NodeId) {
 
 /// Like `group(condition).keys(keys).ignore_other_keys().hold(hold)`, for a condition that requires one of the
 /// `keys` that begin with `prefix`. Members that never had such a key cost the group nothing, since the node indexes
-/// all keys under `prefix`. Its lists keep only the `keys` current. For tidings-services, which has a group for each
-/// service.
+/// all keys under `prefix`. Unless it `shows_other_keys`, its lists keep only the `keys` current, and a `load` never
+/// locks the node to fetch others. For tidings-services, which has a group for each service.
 pub fn indexed_group<'a, R>(
     cluster: &Cluster<R>,
     prefix: &str,
     keys: impl IntoIterator<Item = &'a str>,
+    shows_other_keys: bool,
     hold: Duration,
     condition: impl Fn(&Member) -> bool + Send + Sync + 'static,
 ) -> Group {
@@ -118,6 +119,7 @@ pub fn indexed_group<'a, R>(
     selector.add_keys(keys);
     selector.ignore_other_keys();
     selector.chosen.get_or_insert_default().indexed_prefix = Some(prefix.to_owned());
+    selector.hides_other_keys = !shows_other_keys;
     selector.hold = hold;
     Group::new(cluster.shared(), &cluster.handle.groups, selector)
 }

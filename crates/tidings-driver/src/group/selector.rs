@@ -17,6 +17,8 @@ pub(crate) struct Selector {
     pub(crate) chosen: Option<Interest>,
     /// The condition reads only the chosen keys.
     ignores_other_keys: bool,
+    /// A group's lists keep only the chosen keys current.
+    pub(crate) hides_other_keys: bool,
     /// How long an ended member may be held. Zero holds none.
     pub(crate) hold: Duration,
     warning: Arc<Once>,
@@ -28,6 +30,7 @@ impl Selector {
             condition: Arc::new(condition),
             chosen: None,
             ignores_other_keys: false,
+            hides_other_keys: false,
             hold: Duration::ZERO,
             warning: Arc::new(Once::new()),
         }
@@ -65,11 +68,9 @@ impl Selector {
         interest
     }
 
-    /// Like [`interest`](Selector::interest), for a group, which also shows the keys that it ignores. The readers of an
-    /// indexed group use only its chosen keys.
+    /// Like [`interest`](Selector::interest), for a group, which may also show the keys that it ignores.
     pub(crate) fn interest_of_group(&self) -> Interest {
-        let interest = self.interest();
-        Interest { follows_writers: self.ignores_other_keys && interest.indexed_prefix.is_none(), ..interest }
+        Interest { follows_writers: self.ignores_other_keys && !self.hides_other_keys, ..self.interest() }
     }
 
     /// Returns whether a member's id or a chosen key differs between two of its states.

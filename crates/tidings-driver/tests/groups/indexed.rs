@@ -11,7 +11,7 @@ use super::firewall::Rule;
 use super::world::{HOUR, World, backends, names, serves};
 
 fn indexed(world: &World, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Group {
-    indexed_group(&world.node("proxy"), "service", ["service", "mode"], HOUR, condition)
+    indexed_group(&world.node("proxy"), "service", ["service", "mode"], false, HOUR, condition)
 }
 
 #[test]

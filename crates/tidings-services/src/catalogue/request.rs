@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use futures_lite::future::or;
 use tidings_driver::internal::group_revision;
-use tidings_driver::{Member, Runtime};
+use tidings_driver::{Group, Member, MemberList, Runtime};
 use tracing::warn;
 
 use super::service::{Instances, ServiceGroup};
+use super::zone::Zone;
 use super::{Catalogue, Lookup, MAX_SERVICES, Shared, lock, read};
 use crate::keys::plain_key;
 
@@ -23,12 +24,15 @@ pub(crate) struct Request {
     catalogue: Catalogue,
     /// In lower case.
     name: String,
+    zone: Option<Zone>,
     has_warned: AtomicBool,
 }
 
 /// The result of a lookup, and what it was made from.
 pub(crate) struct Answer {
+    /// The preferred ones come first.
     pub(crate) instances: Instances,
+    pub(crate) preferred: usize,
     /// For each instance, a number that changes when its member restarts.
     pub(crate) processes: Vec<Option<u64>>,
     pub(crate) is_inconclusive: bool,
@@ -38,7 +42,7 @@ pub(crate) struct Answer {
 
 struct Source {
     service: Arc<ServiceGroup>,
-    /// Those of the catalogue and of the service's group, before the lookup.
+    /// Those of the request and of the service's group, before the lookup.
     revisions: (u64, u64),
 }
 
@@ -54,7 +58,7 @@ impl Catalogue {
             *lock(requested).entry(name.clone()).or_default() += 1;
             self.shared.new_request.notify(1);
         }
-        Request { catalogue: self.clone(), name, has_warned: AtomicBool::new(false) }
+        Request { catalogue: self.clone(), name, zone: None, has_warned: AtomicBool::new(false) }
     }
 }
 
@@ -94,6 +98,18 @@ impl Request {
         &self.name
     }
 
+    /// Returns a request for the same service, which prefers the instances that share this node's value of `key`.
+    pub(crate) fn preferring(&self, key: String) -> Request {
+        let mut request = self.catalogue.request(&self.name);
+        request.zone = Some(Zone::new(self.catalogue.cluster(), &self.name, key));
+        request
+    }
+
+    /// Returns the members that offer the service now. There are none if the `answer` is inconclusive.
+    pub(crate) fn members(&self, answer: &Answer) -> MemberList {
+        answer.source.as_ref().map_or(&self.catalogue.shared.nobody, |source| source.service.group()).load()
+    }
+
     /// Takes no lock.
     #[inline]
     pub(crate) fn is_current(&self, answer: &Answer) -> bool {
@@ -105,7 +121,8 @@ impl Request {
 
     #[inline]
     fn revision(&self) -> u64 {
-        self.catalogue.shared.revision.load(Ordering::Acquire)
+        let of_zones = self.zone.as_ref().map_or(0, |zone| group_revision(&zone.members));
+        self.catalogue.shared.revision.load(Ordering::Acquire) + of_zones
     }
 
     /// Looks the service up. The result shares the instances of the `last` one if they are equal, and no member
@@ -133,12 +150,17 @@ impl Request {
 
         let is_inconclusive = found.is_none();
         let instances = found.unwrap_or_default();
+        let count = instances.len();
+        let (instances, preferred) = match &self.zone {
+            Some(zone) => zone.sort(&shared.cluster, instances),
+            None => (instances, count),
+        };
         let members = source.as_ref().map(|source| source.service.group().load());
         let processes = Vec::from_iter(instances.iter().map(|it| Some(process(members.as_ref()?.get(it.member())?))));
 
         let equal = last.filter(|last| last.instances == instances && last.processes == processes);
         let instances = equal.map_or(instances, |last| Arc::clone(&last.instances));
-        Answer { instances, processes, is_inconclusive, source: source.filter(|_| !is_inconclusive) }
+        Answer { instances, preferred, processes, is_inconclusive, source: source.filter(|_| !is_inconclusive) }
     }
 
     /// Logs once that the catalogue has no room for this service, since its list only says that it is inconclusive.
@@ -158,12 +180,9 @@ impl Request {
         let Shared { cluster, nobody, revised, .. } = &*self.catalogue.shared;
         let revised = revised.listen();
         let (rejoining, is_synced) = (nobody.load().clone(), cluster.is_synced());
-        let members = self.service().map(|service| (service.group().load().clone(), service));
+        let service_changed = change_of(self.service().map(|service| service.group().clone()));
+        let group_changed = or(service_changed, change_of(self.zone.as_ref().map(|zone| zone.members.clone())));
 
-        let group_changed = async move {
-            let Some((members, service)) = members else { return pending().await };
-            service.group().changed(&members).await.map(drop)
-        };
         let synced = async move {
             if is_synced { pending().await } else { cluster.wait_until_synced(Duration::MAX).await.ok() }
         };
@@ -177,6 +196,15 @@ impl Request {
 
     fn service(&self) -> Option<Arc<ServiceGroup>> {
         read(&self.catalogue.shared.services).get(&self.name).cloned()
+    }
+}
+
+/// Returns a future that ends when the group's list differs from the present one. Without a group, it never ends.
+fn change_of(group: Option<Group>) -> impl Future<Output = Option<()>> + Send {
+    let seen = group.map(|group| (group.load().clone(), group));
+    async move {
+        let Some((members, group)) = seen else { return pending().await };
+        group.changed(&members).await.map(drop)
     }
 }
 

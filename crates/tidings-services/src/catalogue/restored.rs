@@ -14,7 +14,7 @@ use super::contradiction::{Case, Known};
 use super::locality::Locality;
 use super::saved::{Saved, SavedInstance};
 use super::{Catalogue, Shared, blocking, read, service_keys, write};
-use crate::catalogue::service::{Instance, Instances, serving};
+use crate::catalogue::service::{Instance, Instances, MemberKeys, serving};
 use crate::keys::SERVICE_PREFIX;
 use crate::keys::offers::service_name;
 use crate::warning::Warning;
@@ -199,6 +199,7 @@ impl Shared {
                 id: it.id.clone(),
                 address: it.address.clone(),
                 is_held: true,
+                keys: MemberKeys::default(),
             })
             .collect();
         if instances.is_empty() {

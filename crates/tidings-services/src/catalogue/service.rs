@@ -1,11 +1,13 @@
 //! The instances of one service that get requests.
 
 use std::collections::BTreeSet;
+use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidings_driver::core::Instant;
-use tidings_driver::internal::{indexed_group, upcoming_holds};
+use tidings_driver::internal::{indexed_group, is_same_edition, upcoming_holds};
 use tidings_driver::{Address, AnyCluster, Group, Member, MemberList};
 
 use super::locality::Locality;
@@ -19,13 +21,55 @@ pub struct Instance {
     pub(crate) id: String,
     pub(crate) address: Address,
     pub(crate) is_held: bool,
+    pub(crate) keys: MemberKeys,
+}
+
+/// Where an instance looks up its member's keys. A copy of them would make each write of any key a new list of instances.
+#[derive(Default)]
+pub(crate) struct MemberKeys(Option<AssertUnwindSafe<Group>>);
+
+impl MemberKeys {
+    fn of(group: &Group) -> MemberKeys {
+        MemberKeys(Some(AssertUnwindSafe(group.clone())))
+    }
+}
+
+impl Clone for MemberKeys {
+    fn clone(&self) -> MemberKeys {
+        self.0.as_deref().map(MemberKeys::of).unwrap_or_default()
+    }
+}
+
+/// The keys are no part of an instance's identity.
+impl PartialEq for MemberKeys {
+    fn eq(&self, _: &MemberKeys) -> bool {
+        true
+    }
+}
+
+impl Eq for MemberKeys {}
+
+impl fmt::Debug for MemberKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
 }
 
 impl Instance {
-    /// The name of the member that offers it. [`Cluster::member`](tidings_driver::Cluster::member) has its other keys.
+    /// The name of the member that offers it.
     #[must_use]
     pub fn member(&self) -> &str {
         &self.member
+    }
+
+    /// Returns the present value of a key of its member, such as its zone or version. A held member has its last values.
+    /// Returns `None` if the member lacks the key, or if the service no longer lists that member.
+    ///
+    /// A new value makes no new list, and does not end a wait in [`Service::changed`](crate::Service::changed). The first
+    /// call after any member's write may lock the node for a moment.
+    #[must_use]
+    pub fn get(&self, key: &str) -> Option<String> {
+        self.keys.0.as_ref()?.load().get(&self.member)?.get(key).map(str::to_owned)
     }
 
     /// Tells it from the member's other instances of the service. Without an id of its own, that is `default`.
@@ -50,7 +94,7 @@ impl Instance {
 /// Returns an instance that no member offers, for the tests of the agent's DNS server.
 #[must_use]
 pub fn instance_at(address: Address) -> Instance {
-    Instance { member: String::new(), id: String::new(), address, is_held: false }
+    Instance { member: String::new(), id: String::new(), address, is_held: false, keys: MemberKeys::default() }
 }
 
 /// The instances of a service at one moment, in order of their members' names.
@@ -74,6 +118,7 @@ impl ServiceGroup {
         locality: &Arc<Locality>,
         name: String,
         keys: BTreeSet<String>,
+        shows_other_keys: bool,
         hold: Duration,
     ) -> ServiceGroup {
         let list = list_key(&name);
@@ -91,9 +136,9 @@ impl ServiceGroup {
             }
         };
         let chosen = keys.iter().map(String::as_str).chain([MODE_KEY, &list]);
-        let group = indexed_group(cluster, SERVICE_PREFIX, chosen, hold, serves);
+        let group = indexed_group(cluster, SERVICE_PREFIX, chosen, shows_other_keys, hold, serves);
 
-        let parsed = Mutex::new(parse(&group.load(), &name, locality));
+        let parsed = Mutex::new(parse(&group, &group.load(), &name, locality));
         ServiceGroup { name, keys, group, locality: Arc::clone(locality), parsed }
     }
 
@@ -110,8 +155,8 @@ impl ServiceGroup {
         let list = self.group.load();
 
         let mut parsed = self.parsed.lock().unwrap_or_else(PoisonError::into_inner);
-        if !parsed.0.is_same(&list) {
-            *parsed = parse(&list, &self.name, &self.locality);
+        if !is_same_edition(&parsed.0, &list) {
+            *parsed = parse(&self.group, &list, &self.name, &self.locality);
         }
         Arc::clone(&parsed.1)
     }
@@ -137,13 +182,14 @@ pub(crate) fn serving(member: &Member, service: &str, locality: &Locality) -> Ve
     let mut instances = Vec::new();
     for ((_, id), offer) in locality.offers(member, Some(service)) {
         if let Claim::Address(address) = offer {
-            let is_held = !member.is_live();
-            instances.push(Instance { member: member.name().to_owned(), id: id.to_owned(), address, is_held });
+            let (is_held, keys) = (!member.is_live(), MemberKeys::default());
+            instances.push(Instance { member: member.name().to_owned(), id: id.to_owned(), address, is_held, keys });
         }
     }
     instances
 }
 
-fn parse(list: &MemberList, service: &str, locality: &Locality) -> (MemberList, Instances) {
-    (list.clone(), list.iter().flat_map(|member| serving(member, service, locality)).collect())
+fn parse(group: &Group, list: &MemberList, service: &str, locality: &Locality) -> (MemberList, Instances) {
+    let instances = list.iter().flat_map(|member| serving(member, service, locality));
+    (list.clone(), instances.map(|instance| Instance { keys: MemberKeys::of(group), ..instance }).collect())
 }

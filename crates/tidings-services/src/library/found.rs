@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::{fmt, slice};
 
 use arc_swap::{ArcSwap, Guard};
+use tidings_driver::Placement;
 
 use crate::catalogue::request::{Answer, Request};
 use crate::catalogue::service::Instance;
@@ -34,6 +35,25 @@ impl Service {
     #[must_use]
     pub fn name(&self) -> &str {
         self.0.request.name()
+    }
+
+    /// Prefers the instances in this node's zone: those whose members have the same value in `key` as this node.
+    ///
+    /// While such an instance serves, the result lists only those, and has the others as its
+    /// [`fallback`](Instances::fallback). Otherwise it lists all. A held instance is not near. The list follows changes of
+    /// the key. If this node lacks the key, this call logs a warning, and no instance is near until it is set.
+    ///
+    /// This reads all members, so call it once. It replaces an earlier preference, and leaves earlier clones as they are.
+    pub fn prefer(self, key: impl Into<String>) -> Service {
+        Service::new(self.0.request.preferring(key.into()))
+    }
+
+    /// Places each shard key on `copies` of the members that now offer the service, in all zones, including the held ones.
+    /// While the list is [inconclusive](Instances::is_inconclusive), no key has an owner.
+    ///
+    /// A member counts once, however many instances it has. Its key `service.NAME` has the address of its first one.
+    pub fn placement(&self, copies: usize) -> Placement {
+        self.0.request.members(&self.load().0).placement(copies)
     }
 
     /// Returns the current list. Unless that has changed or is inconclusive, this takes no lock and allocates nothing.
@@ -93,11 +113,19 @@ impl Instances {
         self.0.is_inconclusive
     }
 
+    /// The instances that this list leaves out because the service [prefers](Service::prefer) nearer ones, in order of
+    /// member and id. Call them if the near ones fail.
+    #[must_use]
+    pub fn fallback(&self) -> &[Instance] {
+        &self.0.instances[self.0.preferred..]
+    }
+
     /// Returns whether the service has not changed between the two lists, in constant time. Use it to keep what you derive
     /// from a list.
     #[must_use]
     pub fn is_same(&self, other: &Instances) -> bool {
-        Arc::ptr_eq(&self.0.instances, &other.0.instances) && self.is_inconclusive() == other.is_inconclusive()
+        Arc::ptr_eq(&self.0.instances, &other.0.instances)
+            && (self.len(), self.is_inconclusive()) == (other.len(), other.is_inconclusive())
     }
 }
 
@@ -106,7 +134,7 @@ impl Deref for Instances {
 
     #[inline]
     fn deref(&self) -> &[Instance] {
-        &self.0.instances
+        &self.0.instances[..self.0.preferred]
     }
 }
 
@@ -128,11 +156,11 @@ impl Clone for Instances {
 
 impl fmt::Debug for Instances {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_inconclusive() { f.write_str("inconclusive") } else { self.0.instances.fmt(f) }
+        if self.is_inconclusive() { f.write_str("inconclusive") } else { (**self).fmt(f) }
     }
 }
 
-/// Returns, for each instance, a number that changes when its member restarts. For tidings-tower.
+/// Returns, for each instance and then for each of the fallback, a number that changes when its member restarts. For tidings-tower.
 #[must_use]
 pub fn processes(instances: &Instances) -> &[Option<u64>] {
     &instances.0.processes

@@ -5,6 +5,7 @@ mod ending;
 mod finding;
 mod offering;
 mod rolling_restart;
+mod zones;
 
 use std::time::Duration;
 

@@ -10,6 +10,10 @@ pub(super) const BATCH: usize = 4;
 /// day would never get a turn.
 const HOPELESS: usize = 4 * BATCH;
 
+/// A near connection yields to the fallback once a batch of calls is open, and none was answered for this long. The
+/// number alone would send most of each burst to other zones.
+const LONGEST_SILENCE: Duration = Duration::from_millis(100);
+
 const FIRST_EJECTION: Duration = Duration::from_secs(1);
 const LONGEST_EJECTION: Duration = Duration::from_secs(10);
 
@@ -49,8 +53,15 @@ pub(super) enum Link {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     pub(super) is_last_choice: bool,
-    backlog: usize,
+    /// Among last choices, the zone does not count.
+    pub(super) is_fallback: bool,
+    pub(super) backlog: usize,
     last_turn: u64,
+}
+
+impl Rank {
+    /// No fallback has a lower rank, and all near connections do, except for last choices.
+    pub(super) const FIRST_FALLBACK: Rank = Rank { is_last_choice: false, is_fallback: true, backlog: 0, last_turn: 0 };
 }
 
 /// The state of a connection when a call began.
@@ -64,6 +75,8 @@ pub(super) struct Ticket {
 pub(super) struct Connection {
     /// How often the client has been replaced.
     edition: u64,
+    /// The service prefers other instances, which are nearer.
+    pub(super) is_fallback: bool,
     pub(super) link: Link,
     pub(super) last_turn: u64,
     pub(super) open: usize,
@@ -71,6 +84,8 @@ pub(super) struct Connection {
     /// The open calls that began after the last answer, also on former clients. If a new client started at zero, it
     /// would attract all long polls.
     unanswered: usize,
+    /// When that number last rose from zero.
+    unanswered_since: Option<Instant>,
     /// The calls that began after the last answer, and have ended without one.
     missed: usize,
     /// A bit for each of the last calls that had a result, which is set unless that was an answer.
@@ -82,14 +97,16 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(turn: u64) -> Connection {
+    pub(super) fn new(turn: u64, is_fallback: bool) -> Connection {
         Connection {
             edition: 0,
+            is_fallback,
             link: Link::Sound,
             last_turn: turn,
             open: 0,
             answers: 0,
             unanswered: 0,
+            unanswered_since: None,
             missed: 0,
             failures: 0,
             ejected_until: None,
@@ -105,12 +122,18 @@ impl Connection {
         // Among last choices, one that fails at once must not look better than one that holds long polls.
         let backlog =
             if is_last_choice { HOPELESS.min(self.unanswered + self.missed) } else { self.unanswered / BATCH };
-        Rank { is_last_choice, backlog, last_turn: self.last_turn }
+        Rank { is_last_choice, is_fallback: self.is_fallback && !is_last_choice, backlog, last_turn: self.last_turn }
     }
 
     #[inline]
     pub(super) fn is_reliable(&self) -> bool {
         self.failures.count_ones() <= TOLERATED_FAILURES
+    }
+
+    /// Returns whether calls pile up without an answer, as when the server's host has vanished.
+    #[inline]
+    pub(super) fn is_stalled(&self, now: Instant) -> bool {
+        self.unanswered >= BATCH && self.unanswered_since.is_some_and(|since| since + LONGEST_SILENCE <= now)
     }
 
     /// Returns whether a call has gone unanswered since the last answer.
@@ -131,7 +154,10 @@ impl Connection {
     }
 
     #[inline]
-    pub(super) fn begin_call(&mut self, turn: u64) -> Ticket {
+    pub(super) fn begin_call(&mut self, now: Instant, turn: u64) -> Ticket {
+        if self.unanswered == 0 {
+            self.unanswered_since = Some(now);
+        }
         self.open += 1;
         self.unanswered += 1;
         self.last_turn = turn;

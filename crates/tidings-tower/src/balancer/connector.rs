@@ -1,24 +1,23 @@
 //! The tasks that keep a connection to each listed instance.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
+use std::mem;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
 use futures_core::future::BoxFuture;
-use futures_lite::{FutureExt, StreamExt};
+use futures_lite::FutureExt;
 use tidings_driver::Runtime;
 use tidings_services::internal::Task;
 use tidings_services::{Instance, Service};
-use tower::discover::Change;
 use tracing::{debug, info, warn};
 
 use super::error::describe;
-use super::pool::{Pool, Slot};
-use crate::discover_service;
+use super::pool::{Pool, Slot, Target};
+use crate::service::{Server, servers};
 
 /// Long enough for a connection whose first two SYNs are lost.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,24 +28,42 @@ const LONGEST_STAGGER: Duration = Duration::from_millis(20);
 
 pub(super) type Connect<S> = Arc<dyn Fn(Instance) -> BoxFuture<'static, Result<S, String>> + Send + Sync>;
 
-/// Runs one task for each listed instance.
+/// An instance that is listed, or is a fallback.
+struct Followed {
+    server: Server,
+    target: Arc<Target>,
+    _task: Task,
+}
+
+/// Runs one task for each instance. That includes the fallback, so that a call can turn to it at once.
 pub(super) async fn follow<R: Runtime, S: Send + 'static>(service: Service, pool: Arc<Pool<S>>, connect: Connect<S>) {
-    let name = service.name().to_owned();
-    let mut changes = discover_service(service, |instance| Ok::<_, Infallible>(instance.clone()));
     // Without a seed, clients merely pause in step with each other.
     let seed = R::random_seed().unwrap_or_default();
     let mut random = Rng::with_seed(u64::from_le_bytes(std::array::from_fn(|at| seed[at])));
 
-    let mut tasks = BTreeMap::new();
-    while let Some(Ok(change)) = changes.next().await {
-        match change {
-            Change::Insert(key, instance) => {
-                let slot = Slot::new(Arc::clone(&pool), instance);
-                let work = keep_connected::<R, S>(name.clone(), slot, Arc::clone(&connect), random.fork());
-                tasks.insert(key, Task::spawn::<R>(work))
+    let mut followed = BTreeMap::<String, Followed>::new();
+    let mut next = Some(service.load().clone());
+    while let Some(instances) = next {
+        if !instances.is_inconclusive() {
+            let mut former = mem::take(&mut followed);
+            let mut has_moved = false;
+            for (position, (key, server, instance)) in servers(&instances).enumerate() {
+                let is_fallback = position >= instances.len();
+                let entry = former.remove(&key).filter(|it| it.server == server).unwrap_or_else(|| {
+                    let target = Target::new(instance.clone(), is_fallback);
+                    let slot = Slot::new(Arc::clone(&pool), Arc::clone(&target));
+                    let work =
+                        keep_connected::<R, S>(service.name().to_owned(), slot, Arc::clone(&connect), random.fork());
+                    Followed { server, target, _task: Task::spawn::<R>(work) }
+                });
+                has_moved |= entry.target.set_fallback(is_fallback);
+                followed.insert(key, entry);
             }
-            Change::Remove(key) => tasks.remove(&key),
-        };
+            if has_moved {
+                pool.review_fallbacks();
+            }
+        }
+        next = service.changed(&instances).await;
     }
 
     // The node has stopped, but its last instances may still serve.

@@ -1,6 +1,7 @@
 //! The connections of a balancer, which its calls and its connecting tasks share.
 
 use std::mem;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -41,6 +42,22 @@ pub(super) struct Target {
     pub(super) instance: Instance,
     /// Its connection has come into doubt, or has been removed.
     troubled: Event,
+    is_fallback: AtomicBool,
+}
+
+impl Target {
+    pub(super) fn new(instance: Instance, is_fallback: bool) -> Arc<Target> {
+        Arc::new(Target { instance, troubled: Event::new(), is_fallback: AtomicBool::new(is_fallback) })
+    }
+
+    /// Returns whether that is a change. If so, call [`Pool::review_fallbacks`].
+    pub(super) fn set_fallback(&self, is_fallback: bool) -> bool {
+        self.is_fallback.swap(is_fallback, Ordering::Relaxed) != is_fallback
+    }
+
+    fn is_fallback(&self) -> bool {
+        self.is_fallback.load(Ordering::Relaxed)
+    }
 }
 
 /// Why an instance that is still listed has no connection.
@@ -83,16 +100,23 @@ impl<S> Pool<S> {
     {
         let mut state = self.lock();
         state.connections.readmit(now);
-        let id = state.connections.choose(sees_failures, |id| tried.iter().any(|call| call.id == id))?;
+        let id = state.connections.choose(now, sees_failures, |id| tried.iter().any(|call| call.id == id))?;
         let turn = state.next_number();
 
         state.connections.update(id, |connection, endpoint| {
             // The user's `clone` comes first, so that its panic leaves the ranking intact.
             let client = endpoint.client.clone();
             let (target, alarm) = (Arc::clone(&endpoint.target), mem::take(&mut endpoint.alarm));
-            let ticket = connection.begin_call(turn);
+            let ticket = connection.begin_call(now, turn);
             Call { client, alarm, outcome: Outcome::Silence, pool: self, id, ticket, target }
         })
+    }
+
+    /// Ranks the connections anew, after instances have moved into the fallback or out of it.
+    pub(super) fn review_fallbacks(&self) {
+        self.lock()
+            .connections
+            .update_all(|connection, endpoint| connection.is_fallback = endpoint.target.is_fallback());
     }
 
     pub(super) async fn until_connected(&self) {
@@ -113,7 +137,8 @@ impl<S> Pool<S> {
     fn add(&self, client: S, target: Arc<Target>) -> Id {
         let mut state = self.lock();
         let id = state.next_number();
-        state.connections.insert(id, Connection::new(id), Endpoint { client, target, alarm: Alarm::default() });
+        let connection = Connection::new(id, target.is_fallback());
+        state.connections.insert(id, connection, Endpoint { client, target, alarm: Alarm::default() });
         drop(state);
 
         self.added.notify(usize::MAX);
@@ -145,8 +170,8 @@ pub(super) struct Slot<S> {
 }
 
 impl<S> Slot<S> {
-    pub(super) fn new(pool: Arc<Pool<S>>, instance: Instance) -> Slot<S> {
-        Slot { pool, target: Arc::new(Target { instance, troubled: Event::new() }), connection: None }
+    pub(super) fn new(pool: Arc<Pool<S>>, target: Arc<Target>) -> Slot<S> {
+        Slot { pool, target, connection: None }
     }
 
     pub(super) fn instance(&self) -> &Instance {

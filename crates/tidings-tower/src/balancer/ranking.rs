@@ -29,6 +29,9 @@ struct Index {
     open: usize,
     /// When each ejection ends.
     returns: BTreeSet<(Instant, Id)>,
+    /// The fallback's part of `preferred` and of `open`.
+    fallbacks: u32,
+    open_at_fallbacks: usize,
 }
 
 /// What the index holds about one connection.
@@ -74,6 +77,10 @@ impl Index {
                 self.reliable -= u32::from(is_reliable);
                 self.open -= open;
             }
+            if rank.is_fallback {
+                self.fallbacks -= 1;
+                self.open_at_fallbacks -= open;
+            }
         }
         if let Some(Entry { rank, ejected_until, is_reliable, open }) = new {
             if has_moved {
@@ -86,6 +93,10 @@ impl Index {
                 self.preferred += 1;
                 self.reliable += u32::from(is_reliable);
                 self.open += open;
+            }
+            if rank.is_fallback {
+                self.fallbacks += 1;
+                self.open_at_fallbacks += open;
             }
         }
     }
@@ -124,6 +135,12 @@ impl<T> Ranking<T> {
         Some(result)
     }
 
+    pub(super) fn update_all(&mut self, mut change: impl FnMut(&mut Connection, &mut T)) {
+        for id in Vec::from_iter(self.index.order.iter().map(|(_, id)| *id)) {
+            self.update(id, &mut change);
+        }
+    }
+
     /// Ends the ejections that are due. Unless a reliable connection remains, it also ends the next ones, until at most
     /// half are ejected. Otherwise calls would crowd at a server that is no better than the rest.
     pub(super) fn readmit(&mut self, now: Instant) {
@@ -135,35 +152,52 @@ impl<T> Ranking<T> {
     }
 
     /// Returns the connection whose turn it is, among those that the call has not tried. That is a last choice only if
-    /// all connections are.
-    pub(super) fn choose(&self, sees_failures: bool, is_tried: impl Fn(Id) -> bool) -> Option<Id> {
+    /// all connections are. It is a fallback only if no near one is left, or if the best of those has stalled.
+    pub(super) fn choose(&self, now: Instant, sees_failures: bool, is_tried: impl Fn(Id) -> bool) -> Option<Id> {
+        let (rank, best) = self.choose_from(0, sees_failures, &is_tried)?;
+        if rank.is_fallback || self.index.fallbacks == 0 || !self.connections[&best].0.is_stalled(now) {
+            return Some(best);
+        }
+
+        let fallback = self.choose_from(self.index.position(Rank::FIRST_FALLBACK), sees_failures, &is_tried);
+        Some(fallback.filter(|(other, _)| other.backlog <= rank.backlog).map_or(best, |(_, id)| id))
+    }
+
+    /// Chooses among the connections from this position on. A near one and a fallback do not stand in for each other.
+    fn choose_from(&self, position: usize, sees_failures: bool, is_tried: impl Fn(Id) -> bool) -> Option<(Rank, Id)> {
         let is_last_resort = self.index.preferred == 0;
-        let eligible = self.index.order.iter().take_while(|(rank, _)| rank.is_last_choice == is_last_resort);
-        let mut untried = eligible.map(|(_, id)| *id).filter(|id| !is_tried(*id));
+        let eligible = self.index.order.range(position..).take_while(|(rank, _)| rank.is_last_choice == is_last_resort);
+        let mut untried = eligible.copied().filter(|(_, id)| !is_tried(*id));
 
         let first = untried.next()?;
-        if is_last_resort || !self.is_crowded(&self.connections[&first].0, sees_failures) {
+        if is_last_resort || !self.is_crowded(&self.connections[&first.1].0, sees_failures) {
             return Some(first);
         }
         // A server that never answers has room again whenever its calls have expired.
-        let can_stand_in = |id: &Id| {
+        let can_stand_in = |(_, id): &(Rank, Id)| {
             let connection = &self.connections[id].0;
             !connection.is_on_probation() && !self.is_crowded(connection, sees_failures)
         };
-        Some(untried.find(can_stand_in).unwrap_or(first))
+        Some(
+            untried.take_while(|(rank, _)| rank.is_fallback == first.0.is_fallback).find(can_stand_in).unwrap_or(first),
+        )
     }
 
-    /// Returns whether a preferred connection has more than twice the mean of open calls, plus a batch.
+    /// Returns whether a preferred connection has more than twice the mean of open calls, plus a batch. The near ones and
+    /// the fallback each have a mean of their own.
     ///
     /// Of two servers, one can exceed that only if its own calls are left out of the mean. But then a healthy server
     /// would yield to one that fails quickly, unless such failures eject it.
     fn is_crowded(&self, connection: &Connection, sees_failures: bool) -> bool {
-        let Index { mut preferred, mut open, .. } = self.index;
+        let Index { preferred, open, fallbacks, open_at_fallbacks, .. } = self.index;
+        let (mut peers, mut open) = if connection.is_fallback {
+            (fallbacks, open_at_fallbacks)
+        } else {
+            (preferred - fallbacks, open - open_at_fallbacks)
+        };
         if sees_failures {
-            (preferred, open) = (preferred - 1, open - connection.open);
+            (peers, open) = (peers - 1, open - connection.open);
         }
-        (2 * open)
-            .checked_div(preferred as usize)
-            .is_some_and(|twice_the_mean| connection.open > twice_the_mean + BATCH)
+        (2 * open).checked_div(peers as usize).is_some_and(|twice_the_mean| connection.open > twice_the_mean + BATCH)
     }
 }

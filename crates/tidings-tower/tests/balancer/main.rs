@@ -9,6 +9,7 @@ mod restarts;
 mod rules;
 mod sick;
 mod site;
+mod zones;
 
 use std::time::Duration;
 

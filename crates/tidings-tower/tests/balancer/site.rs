@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_core::future::BoxFuture;
 use tidings_services::{Instance, Offer, Services};
-use tidings_sim::runtime::{Cluster, Runtime, Sim, Simulated};
+use tidings_sim::runtime::{Cluster, Runtime, Sim, Simulated, stop_requested};
 use tidings_tower::{Balancer, CallError};
 use tower::Service;
 
@@ -36,6 +36,8 @@ pub(crate) enum Mode {
     Refusing,
     /// Answers neither connections nor calls.
     Silent,
+    /// Like `Silent`, and also answers none of the calls that it already has.
+    Vanished,
     /// Accepts connections, and fails calls.
     HangingUp,
     /// `poll_ready` fails.
@@ -85,7 +87,7 @@ impl Server {
         let mode = self.lock().mode;
         match mode {
             Mode::Refusing | Mode::Full => Err(io::ErrorKind::ConnectionRefused.into()),
-            Mode::Silent => pending().await,
+            Mode::Silent | Mode::Vanished => pending().await,
             Mode::Panicking => panic!("no certificate"),
             _ => Ok(self),
         }
@@ -112,7 +114,7 @@ impl Service<Duration> for Server {
         Box::pin(async move {
             match mode {
                 Mode::Refusing | Mode::HangingUp => return Err(io::ErrorKind::ConnectionReset.into()),
-                Mode::Silent | Mode::Stuck => pending().await,
+                Mode::Silent | Mode::Vanished | Mode::Stuck => pending().await,
                 Mode::Hasty => {}
                 Mode::Failing => return Ok(Reply::Error),
                 Mode::Slow => Simulated::sleep(10 * work).await,
@@ -129,7 +131,11 @@ impl Service<Duration> for Server {
             }
             // The server may have been killed meanwhile.
             let mode = server.lock().mode;
-            if mode == Mode::Refusing { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(Reply::Done) }
+            match mode {
+                Mode::Refusing => Err(io::ErrorKind::ConnectionReset.into()),
+                Mode::Vanished => pending().await,
+                _ => Ok(Reply::Done),
+            }
         })
     }
 }
@@ -159,6 +165,39 @@ pub(crate) fn simulate<const N: usize>(modes: [Mode; N], test: impl AsyncFnOnce(
         Simulated::sleep(SECOND).await;
         test(Site { node, servers, offers, balancer, sees_failures: false, slowest: Arc::default() }).await;
     });
+}
+
+/// Starts healthy servers in these zones, on the hosts `server-0`, `server-1` and so on, and a client that prefers its zone,
+/// `near`. A server drains when it is asked to stop.
+pub(crate) fn in_zones<const N: usize>(sim: &mut Sim, zones: [&'static str; N]) -> Site<N> {
+    let servers = zones.map(|_| Server::default());
+    for (number, zone) in zones.into_iter().enumerate() {
+        let server = servers[number].clone();
+        sim.host(&format!("server-{number}"), move || serve(format!("server-{number}"), number, zone, server.clone()));
+    }
+
+    sim.block_on(MINUTE, async move {
+        let node = Cluster::builder("client").listen("test:7000").key_value("zone", "near").start().await.unwrap();
+        let targets = servers.clone();
+        let connect = move |it: Instance| targets[usize::from(it.address().port() - 1)].clone().connect();
+        let balancer =
+            Balancer::new(&node, Services::new(&node).find("orders").unwrap().prefer("zone"), TIMEOUT, connect);
+
+        Simulated::sleep(20 * SECOND).await;
+        Site { node, servers, offers: Vec::new(), balancer, sees_failures: true, slowest: Arc::default() }
+    })
+}
+
+async fn serve(name: String, number: usize, zone: &str, server: Server) {
+    server.lock().mode = Mode::Healthy;
+    let builder = Cluster::builder(&name).listen(format!("{name}:7000")).seed("test:7000");
+    let node = builder.key_value("zone", zone).start().await.unwrap();
+    let offer = Services::new(&node).offer("orders", format!("{name}:{}", number + 1)).unwrap();
+
+    stop_requested().await;
+    offer.drain("stopping").await;
+    server.lock().mode = Mode::Refusing;
+    node.leave().await;
 }
 
 pub(crate) fn balance<const N: usize, S, F>(

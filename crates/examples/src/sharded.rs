@@ -1,10 +1,11 @@
-//! A sharded key-value store in memory, with tonic. Each key is on two servers.
+//! A sharded key-value store in memory, with tonic. Each key is on two servers, in different zones if possible.
 //!
 //! Servers and clients are members of one cluster, so each finds a key's owners by itself. A client writes to both
 //! owners, and reads the later of their values. Servers pass keys on whenever the owners change.
 //!
 //! No call fails while servers join or drain one at a time. After a crash, calls for that server's keys fail until it
-//! is declared dead. During a partition each side serves its own copy, and afterwards the last write wins.
+//! is declared dead. During a partition each side serves its own copy, and afterwards the last write wins. A side with
+//! a single server refuses writes.
 
 mod client;
 mod server;

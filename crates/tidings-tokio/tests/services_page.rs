@@ -52,18 +52,23 @@ async fn stop_on_a_signal(node: &Cluster, offer: &tidings_services::Offer) -> st
     Ok(())
 }
 
-async fn zones(services: &Services, listener: &TcpListener) -> Result<usize, Box<dyn Error>> {
-    // A server offers one address under several names.
-    let address = listener.local_addr()?;
-    let offers = [services.offer("orders", address)?, services.offer("eu-1.orders", address)?];
+async fn zones(node: &Cluster, services: &Services) -> Result<usize, Box<dyn Error>> {
+    // Each server and each client, before it offers or finds anything:
+    node.set("zone", "eu-1")?;
 
-    // A client prefers its own zone.
-    let (near, all) = (services.find("eu-1.orders")?, services.find("orders")?);
-    let instances = Some(near.load()).filter(|near| near.iter().any(|it| !it.is_held())).unwrap_or_else(|| all.load());
+    // A client:
+    let orders = services.find("orders")?.prefer("zone");
 
-    // The server drains its offers together.
-    tokio::join!(offers[0].drain("stopping"), offers[1].drain("stopping"));
-    Ok(instances.len())
+    let canaries = orders.load().iter().filter(|it| it.get("track").as_deref() == Some("canary")).count();
+
+    let stores = services.find("store")?;
+
+    // For each request:
+    let placement = stores.placement(2).spread("zone");
+    for owner in placement.try_owners("user:42")? {
+        println!("{} has a copy, at {:?}", owner.name(), owner.get("service.store"));
+    }
+    Ok(canaries)
 }
 
 async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize) {
@@ -83,13 +88,5 @@ async fn serve(node: &Cluster, pool: &mut BTreeMap<String, String>, turn: usize)
             Change::Added(new) | Change::Updated { new, .. } => pool.insert(new.name().to_owned(), connect(&new)),
             Change::Removed(old) => pool.remove(old.name()),
         };
-    }
-
-    let stores = node.group(|member| member.get("service.store").is_some());
-
-    // For each request:
-    let placement = stores.load().placement(2);
-    for owner in placement.owners("user:42") {
-        println!("{} has a copy, at {:?}", owner.name(), owner.get("service.store"));
     }
 }

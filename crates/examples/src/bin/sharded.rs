@@ -5,6 +5,7 @@
 //!     cargo run -p tidings-examples --bin sharded -- client 127.0.0.1:7001
 //!
 //! The client reads lines: `colour green` stores a value, and `colour` prints it. Ctrl-C or SIGTERM drains a server.
+//! A write needs two servers. The variable `ZONE` gives a server its zone.
 #![allow(clippy::print_stdout, reason = "it says where it listens, and answers")]
 
 use std::time::Duration;
@@ -32,6 +33,9 @@ async fn main() -> Result<(), BoxError> {
 async fn serve(name: &str, listen: &str, seeds: &[String]) -> Result<(), BoxError> {
     let stop = asked_to_stop()?;
     let cluster = Cluster::builder(name).cluster_id(CLUSTER).listen(listen).seeds(seeds).start().await?;
+    if let Ok(zone) = env::var("ZONE") {
+        cluster.set("zone", zone)?;
+    }
     let incoming = TcpIncoming::bind((cluster.local_addr().ip(), 0).into())?.with_nodelay(Some(true));
     let address = incoming.local_addr()?.to_string();
     println!("event=ready gossip={} grpc={address}", cluster.local_addr());

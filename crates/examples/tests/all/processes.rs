@@ -79,8 +79,8 @@ async fn store_survives_rolling_restarts_and_recovers_from_kills() {
 #[tokio::test(flavor = "multi_thread")]
 async fn client_answers_input_that_waits_at_its_start() {
     let seed = Cluster::builder("seed").cluster_id("sharded").start().await.unwrap();
-    let _server = start("a", &seed);
-    timeout(PATIENCE, Client::new(&seed, Endpoint::connect_lazy).wait_for_servers(1)).await.expect("the server");
+    let _servers = ["a", "b"].map(|name| start(name, &seed));
+    timeout(PATIENCE, Client::new(&seed, Endpoint::connect_lazy).wait_for_servers(2)).await.expect("the servers");
 
     let mut command = Command::new(env!("CARGO_BIN_EXE_sharded"));
     command.args(["client", &seed.local_addr().to_string()]).stdin(Stdio::piped()).stdout(Stdio::piped());

@@ -92,6 +92,9 @@ fn key_survives_both_owners_draining_at_once() {
         ["a", "b", "c"].into_iter().for_each(|name| control.drain(name));
         sleep(Duration::from_secs(10)).await;
         load.finish().await;
+
+        let refusal = client.put("colour", "green").await.unwrap_err();
+        assert!(refusal.message().starts_with("too few owners: 1 of 2"), "{refusal}");
     });
 }
 

@@ -95,6 +95,23 @@ def test_attempts_go_to_different_hosts_and_all_instances_get_first_ones(listing
     assert {draw[0] for draw in draws} == set(listed)
 
 
+@pytest.mark.parametrize("count", [0, 1, 3])
+def test_attempts_stay_in_the_zone_except_for_the_last(count: int) -> None:
+    with Cluster("client", key_values={"zone": "x"}) as client, Cluster("far", seeds=[client.address]) as other:
+        near, far = {f"10.0.0.{number}:1" for number in range(count)}, {"10.0.1.1:1", "10.0.1.2:1", "10.0.1.3:1"}
+        offers = [
+            cluster.services().offer("orders", address, id=str(number))
+            for cluster, listed in ((client, near), (other, far))
+            for number, address in enumerate(listed)
+        ]
+        service, addresses = client.services().find("orders").prefer("zone"), load("attempts").addresses
+        eventually(lambda: len(service.load()) + len(service.load().fallback) == len(offers), "the offers")
+        for _ in range(100):
+            assert [address in near for address in addresses(service)] == [count > 0, count > 1, False]
+        for offer in offers:
+            offer.withdraw()
+
+
 def test_workers_that_share_an_address_get_one_attempt(listing: Listing) -> None:
     service, addresses = listing.of("10.0.0.1:1", "10.0.0.1:1", "10.0.0.1:2"), load("attempts").addresses
     for _ in range(100):

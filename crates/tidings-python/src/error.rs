@@ -6,7 +6,7 @@ use pyo3::prelude::*;
 use tidings_services::ServiceError;
 use tidings_tokio::{
     ConfigError, ForgetError, JoinError, KeyError, Lagged, MessageError, SetError, SharedError, StartError, TlsError,
-    WaitError, WriteError,
+    TooFewOwners, WaitError, WriteError,
 };
 
 /// A description of a Python exception, which can be built without holding the GIL.
@@ -61,6 +61,12 @@ impl From<Error> for PyErr {
                 Err(error) => error,
             }
         })
+    }
+}
+
+impl From<TooFewOwners> for Error {
+    fn from(error: TooFewOwners) -> Error {
+        Error::new("TooFewOwnersError", error)
     }
 }
 

@@ -11,6 +11,7 @@ use tidings_tokio::Member;
 use crate::background::Background;
 use crate::condition::Condition;
 use crate::convert::{self, Zero};
+use crate::error::Error;
 use crate::feed::{Feed, Item};
 use crate::owned::Owned;
 
@@ -70,8 +71,8 @@ impl Group {
 /// A list whose methods return names, so that Python converts only the members that it reads.
 #[pyclass(frozen, module = "tidings._native")]
 pub(crate) struct MemberList {
-    list: tidings_tokio::MemberList,
-    zero: Zero,
+    pub(crate) list: tidings_tokio::MemberList,
+    pub(crate) zero: Zero,
 }
 
 #[pymethods]
@@ -101,7 +102,13 @@ impl MemberList {
     }
 
     /// A member that `weights` lacks owns nothing.
-    fn placement(&self, copies: usize, weights: Option<BTreeMap<String, u32>>, distinct: Option<&str>) -> Placement {
+    fn placement(
+        &self,
+        copies: usize,
+        weights: Option<BTreeMap<String, u32>>,
+        distinct: Option<&str>,
+        spread: Option<&str>,
+    ) -> Placement {
         let mut placement = self.list.clone().placement(copies);
         if let Some(weights) = weights {
             placement = placement.weighted(move |member| *weights.get(member.name()).unwrap_or(&0));
@@ -109,17 +116,24 @@ impl MemberList {
         if let Some(key) = distinct {
             placement = placement.distinct(key);
         }
+        if let Some(key) = spread {
+            placement = placement.spread(key);
+        }
         Placement(placement)
     }
 }
 
 #[pyclass(frozen, module = "tidings._native")]
-pub(crate) struct Placement(tidings_tokio::Placement);
+pub(crate) struct Placement(pub(crate) tidings_tokio::Placement);
 
 #[pymethods]
 impl Placement {
     fn owners(&self, key: &[u8]) -> Vec<&str> {
         self.0.owners(key).into_iter().map(Member::name).collect()
+    }
+
+    fn try_owners(&self, key: &[u8]) -> PyResult<Vec<&str>> {
+        Ok(self.0.try_owners(key).map_err(Error::from)?.into_iter().map(Member::name).collect())
     }
 
     fn is_mine(&self, key: &[u8]) -> bool {

@@ -15,6 +15,7 @@ mod log;
 mod map;
 mod offer;
 mod owned;
+mod rebalancer;
 mod running;
 mod selection;
 mod services;
@@ -62,6 +63,8 @@ mod _native {
     use super::map::SharedMap;
     #[pymodule_export]
     use super::offer::{Offer, drain_on_sigterm};
+    #[pymodule_export]
+    use super::rebalancer::{Rebalancer, Transfer};
     #[pymodule_export]
     use super::running::Running;
     #[pymodule_export]

@@ -431,9 +431,10 @@ impl Running {
     }
 
     fn services(&self, py: Python<'_>, hold: f64) -> PyResult<Services> {
-        let Inner { cluster, background, .. } = self.0.get()?;
+        let Inner { cluster, zero, background } = self.0.get()?;
         let hold = duration("hold", hold)?;
-        Ok(Services::new(background.enter(py, || tidings_services::Services::with_hold(cluster, hold))?, background))
+        let services = background.enter(py, || tidings_services::Services::with_hold(cluster, hold))?;
+        Ok(Services::new(services, *zero, background))
     }
 
     fn shared_map(&self, py: Python<'_>) -> PyResult<SharedMap> {

@@ -107,6 +107,12 @@ def test_groups_and_changes_match_the_rust_api() -> None:
     assert in_rust("tidings-driver", "MemberList") - public(MemberList) == set(LIST_LACKS)
 
 
+def test_placements_and_rebalancers_match_the_rust_api() -> None:
+    rules = {"distinct", "spread", "weighted"}
+    assert in_rust("tidings-driver", "Placement") - public(tidings.Placement) == rules
+    assert in_rust("tidings-driver", "Rebalancer<K>") - public(tidings.Rebalancer) == {"new"}
+
+
 def test_shared_map_matches_the_rust_api() -> None:
     assert public(blocking.SharedMap) == public(SharedMap)
     assert in_rust("tidings-driver", "SharedMap") - public(SharedMap) == set(MAP_LACKS)

@@ -71,7 +71,7 @@ pub mod internal {
     pub use crate::catalogue::service::{Instances, instance_at};
     pub use crate::catalogue::survey::{InstanceHealth, MAX_REASON_CHARS, ServiceHealth, State, survey};
     pub use crate::catalogue::{Catalogue, Lookup};
-    pub use crate::library::found::processes;
+    pub use crate::library::found::{members_of, processes};
     pub use crate::library::node_slot::warn_of_open_offer;
     pub use crate::library::offer::abandon;
     pub use crate::shares::{Share, shares};

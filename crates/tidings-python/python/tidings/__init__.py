@@ -17,6 +17,7 @@ from tidings._errors import (
     StartError,
     StoppedError,
     TidingsError,
+    TooFewOwnersError,
     VersionError,
     WaitError,
     WriteError,
@@ -25,6 +26,7 @@ from tidings._feeds import Events
 from tidings._group import Group, Handover, MemberList, Placement
 from tidings._map import SharedMap
 from tidings._native import VERSION as _VERSION
+from tidings._rebalancer import Rebalancer, Transfer
 from tidings._services import Instance, Instances, Offer, Service, Services, drain_on_sigterm
 from tidings._settings import Tls
 from tidings._types import (
@@ -82,6 +84,7 @@ __all__ = [
     "NodeState",
     "Offer",
     "Placement",
+    "Rebalancer",
     "Seed",
     "Service",
     "ServiceError",
@@ -96,6 +99,8 @@ __all__ = [
     "StoppedError",
     "TidingsError",
     "Tls",
+    "TooFewOwnersError",
+    "Transfer",
     "ValueStatus",
     "VersionError",
     "VersionedValue",

@@ -33,6 +33,10 @@ class ServiceError(TidingsError, ValueError):
     """A service's name, id or address is invalid or taken, or the offer is withdrawn. Nothing has changed."""
 
 
+class TooFewOwnersError(TidingsError):
+    """A shard key has fewer owners than copies. Refuse the write, and let its caller try again."""
+
+
 class JoinError(TidingsError, ConnectionError):
     """No member of this cluster answered."""
 

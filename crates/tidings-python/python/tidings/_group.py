@@ -95,18 +95,31 @@ class MemberList(Sequence[Member]):
         return self.placement(count, weight=weight, distinct=distinct).owners(key)
 
     def placement(
-        self, copies: int, *, weight: Callable[[Member], int] | None = None, distinct: str | None = None
+        self,
+        copies: int,
+        *,
+        weight: Callable[[Member], int] | None = None,
+        distinct: str | None = None,
+        spread: str | None = None,
     ) -> "Placement":
-        """Places each shard key on `copies` members, as `owners` does. All servers and clients must pass the same."""
+        """Places each shard key on `copies` members, as `owners` does. All servers and clients must pass the same.
+
+        `spread` names a key, such as "zone", in whose value the owners differ. If there are too few values, the best of
+        the other members fill up. `distinct` does the same, but never fills up.
+        """
         if not isinstance(copies, int) or copies < 0:
             raise ValueError(f"copies is {copies!r}; allowed: a whole number, 0 or more")
         check_placement("", copies, distinct)
+        if not isinstance(spread, str | None):
+            raise TypeError(f'spread is {spread!r}; allowed: a key, such as "zone"')
+        if distinct is not None and spread is not None:
+            raise ValueError(f"distinct is {distinct!r}, and spread is {spread!r}; pass only one of them")
 
         weights = None
         if weight is not None:
             candidates = (member for member in self if distinct is None or distinct in member)
             weights = {member.name: checked_weight(member, weight) for member in candidates}
-        return Placement(self, self._list.placement(min(copies, sys.maxsize), weights, distinct))
+        return Placement(self, self._list.placement(min(copies, sys.maxsize), weights, distinct, spread))
 
     def __repr__(self) -> str:
         return f"<MemberList {self._names}>"
@@ -133,8 +146,12 @@ class Placement:
         self._placement = placement
 
     def owners(self, key: str | bytes) -> tuple[Member, ...]:
-        """Returns the members that own `key`, primary owner first."""
+        """Returns the members that own `key`, primary owner first. They may be too few: write to `try_owners`."""
         return self._members._named(self._placement.owners(_encoded(key)))
+
+    def try_owners(self, key: str | bytes) -> tuple[Member, ...]:
+        """Like `owners`, but raises `TooFewOwnersError` unless there is one for each copy."""
+        return self._members._named(self._placement.try_owners(_encoded(key)))
 
     def is_mine(self, key: str | bytes) -> bool:
         """Returns whether this node is one of the owners of `key`. That is no lock: another node's list may differ."""
@@ -145,12 +162,13 @@ class Placement:
 
         Returns `None` if the key has no owner: keep it, and ask again later. While two servers' lists differ, each may
         hand the key to the other. So a key that arrives during its own handover must stay, even if it is no newer.
+        A `Rebalancer` sees to that, for all keys of a server.
         """
         handover = self._placement.handover(_encoded(key))
         return None if handover is None else Handover(self._members._named(handover[0]), handover[1])
 
     def has_same_owners(self, other: "Placement") -> bool:
-        """Returns whether no member has come, gone or restarted, or changed its weight or distinct value."""
+        """Returns whether no member has come, gone or restarted, or changed its weight or zone."""
         if not isinstance(other, Placement):
             raise TypeError(f"other is {other!r}; allowed: a result of MemberList.placement()")
         return self._placement.has_same_owners(other._placement)

@@ -2,9 +2,9 @@
 
 import logging
 import warnings
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from types import TracebackType
 from typing import Self, overload
 
@@ -12,17 +12,24 @@ from tidings import _native
 from tidings._endings import failure
 from tidings._errors import ServiceError, StoppedError
 from tidings._feeds import Items, awaited
+from tidings._group import MemberList, Placement
 from tidings._listeners import warn_if_ipv6_only
 from tidings._settings import AnyAddress
 from tidings._settings import address as formatted
 from tidings._sources import Source
-from tidings._types import Address
+from tidings._types import Address, Member
 
 _logger = logging.getLogger("tidings")
 
 
+class _WithKeys:
+    """Keeps the way to a member's keys out of the fields, so that an instance can be compared, copied and pickled."""
+
+    __slots__ = ("_get",)
+
+
 @dataclass(frozen=True, slots=True)
-class Instance:
+class Instance(_WithKeys):
     """An instance of a service that gets requests."""
 
     member: str
@@ -34,6 +41,14 @@ class Instance:
     is_held: bool
     """Whether its member has ended, and it is listed only in case gossip has failed."""
 
+    def get(self, key: str) -> str | None:
+        """Returns the present value of a key of its member, such as its zone. A new value makes no new list.
+
+        Returns `None` if the member lacks the key or is no longer listed, and for a copy of the instance.
+        """
+        get: Callable[[str], str | None] | None = getattr(self, "_get", None)
+        return None if get is None else get(key)
+
 
 class Instances(Sequence[Instance]):
     """The instances of a service at one moment, in order of member and id. The list never changes."""
@@ -42,8 +57,20 @@ class Instances(Sequence[Instance]):
         self._list = instances
 
     @cached_property
+    def _all(self) -> tuple[Instance, ...]:
+        instances = tuple(Instance(*row) for row in self._list.rows())
+        for row, instance in enumerate(instances):
+            object.__setattr__(instance, "_get", partial(self._list.get, row))
+        return instances
+
+    @cached_property
     def _items(self) -> tuple[Instance, ...]:
-        return tuple(Instance(*row) for row in self._list.rows())
+        return self._all[: self._list.count()]
+
+    @property
+    def fallback(self) -> tuple[Instance, ...]:
+        """The instances that the list leaves out because the service prefers nearer ones. Call them if those fail."""
+        return self._all[len(self) :]
 
     def __len__(self) -> int:
         return len(self._items)
@@ -77,11 +104,40 @@ class BaseService:
     def __init__(self, service: _native.Service) -> None:
         self._service = service
         self._last = Instances(service.load())
+        self._members: MemberList | None = None
 
     @property
     def name(self) -> str:
         """The service's name, in lower case."""
         return self._service.name()
+
+    def prefer(self, key: str) -> Self:
+        """Returns a service that prefers the instances whose members have the same value in `key` as this node.
+
+        While such an instance serves, it lists only those, and has the others as its `fallback`. Otherwise it lists
+        all. Call it once.
+        """
+        if not isinstance(key, str):
+            raise TypeError(f'key is {key!r}; allowed: a key, such as "zone"')
+        return type(self)(self._service.prefer(key))
+
+    def placement(
+        self,
+        copies: int,
+        *,
+        weight: Callable[[Member], int] | None = None,
+        distinct: str | None = None,
+        spread: str | None = None,
+    ) -> Placement:
+        """Places shard keys on the members that now offer the service, in all zones, as `MemberList.placement` does.
+
+        Held members own keys too. While the list is inconclusive, no key has an owner.
+        """
+        # The last list has already converted its members.
+        members, last = self._service.members(), self._members
+        if last is None or not members.is_same(last._list):
+            last = self._members = MemberList(members)
+        return last.placement(copies, weight=weight, distinct=distinct, spread=spread)
 
     def load(self) -> Instances:
         """Returns the instances that serve or are held, in constant time."""

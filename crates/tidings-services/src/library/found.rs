@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::{fmt, slice};
 
 use arc_swap::{ArcSwap, Guard};
-use tidings_driver::Placement;
+use tidings_driver::{MemberList, Placement};
 
 use crate::catalogue::request::{Answer, Request};
 use crate::catalogue::service::Instance;
@@ -53,7 +53,7 @@ impl Service {
     ///
     /// A member counts once, however many instances it has. Its key `service.NAME` has the address of its first one.
     pub fn placement(&self, copies: usize) -> Placement {
-        self.0.request.members(&self.load().0).placement(copies)
+        members_of(self).placement(copies)
     }
 
     /// Returns the current list. Unless that has changed or is inconclusive, this takes no lock and allocates nothing.
@@ -158,6 +158,12 @@ impl fmt::Debug for Instances {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_inconclusive() { f.write_str("inconclusive") } else { (**self).fmt(f) }
     }
+}
+
+/// Returns the members on which a service places keys. For the Python package.
+#[must_use]
+pub fn members_of(service: &Service) -> MemberList {
+    service.0.request.members(&service.load().0)
 }
 
 /// Returns, for each instance and then for each of the fallback, a number that changes when its member restarts. For tidings-tower.

@@ -69,9 +69,10 @@ pub use tidings_driver::core::{
 pub use tidings_driver::{
     AdvertiseError, Answer, Answers, AnyCluster, Change, Changes, ClusterStats, Death, Direction, DriverStats,
     Encryption, EventStats, ExchangeOutcome, Group, Handover, HookStats, JoinError, Lagged, LeaveReport, MapHandover,
-    MemberIter, MemberList, OutcomeCounts, Placement, PlaintextError, Rebalancer, RecentExchange, Seed, SeedState,
-    SharedChange, SharedChanges, SharedEntry, SharedError, SharedLimit, SharedMap, SharedStats, ShutdownReport,
-    StartError, Subscription, TooFewOwners, Transfer, Transport, WaitError, Watch, WriteError, core,
+    MemberIter, MemberList, MemberStream, OutcomeCounts, Placement, PlaintextError, Rebalancer, RecentExchange, Seed,
+    SeedState, SharedChange, SharedChanges, SharedEntry, SharedError, SharedLimit, SharedMap, SharedStats,
+    ShutdownReport, StartError, StreamError, StreamListener, Subscription, TooFewOwners, Transfer, Transport,
+    WaitError, Watch, WriteError, core,
 };
 #[cfg(feature = "key")]
 pub use tidings_driver::{ClusterKeys, KeyError};

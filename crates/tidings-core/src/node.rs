@@ -590,6 +590,7 @@ mod read;
 mod replication;
 mod round;
 pub(crate) mod seeds;
+pub(crate) mod streams;
 mod tidings;
 pub(crate) mod write;
 

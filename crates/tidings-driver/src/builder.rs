@@ -330,6 +330,13 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
+    /// Sets how many [streams](Cluster::connect) the node may have open, dialled and accepted together. Each takes a file
+    /// descriptor, so leave enough for gossip. Default: half of the process's limit of open files, and at most 4,096.
+    pub fn max_streams(mut self, streams: usize) -> Self {
+        self.options.max_streams = Some(streams);
+        self
+    }
+
     /// Sets the average time between this node's offers of changed key-values while members write steadily, from 10 ms
     /// to 10 s. Halving it shortens the delay of values by about a third, for up to twice the traffic. A single write is
     /// passed on at once, whatever the interval. Default: 200 ms.

@@ -7,6 +7,7 @@ mod join;
 mod key;
 mod messages;
 mod read;
+mod streams;
 #[cfg(feature = "tls-no-provider")]
 mod tls;
 mod wait;

@@ -9,11 +9,12 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use tidings_core::PeerIdentity;
-use tidings_core::internal::{Handshake, Link, Transmit};
+use tidings_core::internal::streams::KeyTag;
+use tidings_core::internal::{Handshake, Link};
+use tidings_core::{Address, PeerIdentity};
 
 use crate::encryption::key::{DATAGRAM_OVERHEAD, Keyring};
-use crate::encryption::tls::Endpoint;
+use crate::encryption::tls::{Endpoint, PeerChain};
 use crate::error::failure::Failure;
 use crate::network::NetworkStream;
 use crate::network::stream::{Established, Stream};
@@ -52,17 +53,36 @@ pub(crate) enum Protection {
     Network(Option<Keyring>),
 }
 
+/// What the peer of a stream has shown in its handshake.
+pub(crate) struct Credential {
+    /// `None`: the connection has no encryption key.
+    key: Option<KeyTag>,
+    chain: Option<PeerChain>,
+}
+
 impl Protection {
-    /// Runs any TLS handshake with the peer that was dialled for `transmit`. After a refusal, the error may include the
+    /// Prepares a connection for carrying a program's bytes, and returns what its peer has shown.
+    pub(crate) fn adopt(&self, stream: &mut Stream, link: &Link) -> Credential {
+        Credential { key: link.key(), chain: self.tls().and_then(|tls| tls.adopt(stream)) }
+    }
+
+    /// Returns whether the node still accepts the key, or trusts the CA, on which `credential` relies.
+    pub(crate) fn still_admits(&self, credential: &mut Credential) -> bool {
+        self.key().is_none_or(|keys| keys.accepts(credential.key))
+            && self.tls().zip(credential.chain.as_mut()).is_none_or(|(tls, chain)| tls.still_trusts(chain))
+    }
+
+    /// Runs any TLS handshake with the peer that was dialled at `to`. After a refusal, the error may include the
     /// stream, which must stay open for the peer to read the reason.
     pub(crate) async fn connect(
         &self,
         stream: NetworkStream,
-        transmit: &Transmit,
+        to: &Address,
+        tls_name: Option<&str>,
     ) -> Result<Established, (Failure, Option<Stream>)> {
         let established = self.check_identity(stream).map_err(|failure| (failure, None))?;
         match self.tls() {
-            Some(tls) => tls.connect(established.stream, &transmit.to, transmit.tls_name.as_deref()).await,
+            Some(tls) => tls.connect(established.stream, to, tls_name).await,
             None => Ok(established),
         }
     }

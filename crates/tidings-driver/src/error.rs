@@ -8,6 +8,7 @@ pub(crate) mod plaintext;
 #[cfg_attr(not(feature = "tls-no-provider"), path = "error/refusal/disabled.rs")]
 pub(crate) mod refusal;
 pub(crate) mod start;
+pub(crate) mod stream;
 #[cfg(feature = "tls-no-provider")]
 pub(crate) mod tls;
 pub(crate) mod wait;

@@ -6,6 +6,7 @@ pub(crate) mod join;
 pub(crate) mod kept;
 mod open;
 mod steps;
+pub(crate) mod stream;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

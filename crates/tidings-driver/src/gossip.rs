@@ -57,7 +57,8 @@ pub(crate) fn run<R: Runtime, F: Future<Output = bool> + Send>(
     let stopped = StoppedOnDrop { shared: Arc::clone(&shared), port: Arc::clone(&port) };
     async move {
         let _stopped = stopped;
-        or(run_to_the_end::<R, F>(&shared, &port, hand_over), or(flush_recording::<R>(&shared), upkeep)).await;
+        let upkeep = or(shared.streams.spawn_queued::<R>(), or(flush_recording::<R>(&shared), upkeep));
+        or(run_to_the_end::<R, F>(&shared, &port, hand_over), upkeep).await;
     }
 }
 

@@ -52,6 +52,7 @@ mod renewal;
 mod runtime;
 mod shell;
 mod stats;
+mod streams;
 mod text;
 mod transport;
 
@@ -74,6 +75,7 @@ pub use error::advertise::AdvertiseError;
 pub use error::key::KeyError;
 pub use error::plaintext::PlaintextError;
 pub use error::start::StartError;
+pub use error::stream::StreamError;
 #[cfg(feature = "tls-no-provider")]
 pub use error::tls::TlsError;
 pub use error::wait::WaitError;
@@ -87,6 +89,7 @@ pub use node::seeds::{Seed, SeedState};
 pub use runtime::{DatagramSocket, Runtime, Sleep};
 pub use stats::history::{Direction, ExchangeOutcome, RecentExchange};
 pub use stats::{ClusterStats, DriverStats, EventStats, HookStats, OutcomeCounts};
+pub use streams::{MemberStream, StreamListener};
 pub use transport::Transport;
 
 /// The protocol core, which does no I/O and reads no clock.

@@ -5,6 +5,7 @@
 
 pub(crate) mod erased;
 pub(crate) mod host;
+mod keepalive;
 mod memory;
 pub(crate) mod retransmission;
 pub(crate) mod source;
@@ -113,9 +114,11 @@ pub struct Destination {
     /// How long the node waits for the stream.
     pub connect_timeout: Duration,
     /// How late written bytes may arrive. If you can, break a stream whose bytes stay unacknowledged for longer, or the
-    /// peer may take old reports for recent ones.
+    /// peer may take old reports for recent ones. For a [`MemberStream`](crate::MemberStream), this is a day.
     pub delivery_timeout: Duration,
     pub(crate) source: Source,
+    /// The connection is for a program's stream, not for gossip.
+    pub(crate) is_member_stream: bool,
 }
 
 impl Destination {
@@ -129,6 +132,7 @@ impl Destination {
             connect_timeout: timeouts.connect,
             delivery_timeout: timeouts.packet,
             source: Source::default(),
+            is_member_stream: false,
         }
     }
 }

@@ -22,6 +22,7 @@ pub(crate) mod report;
 pub(crate) mod responses;
 pub(crate) mod seeds;
 pub(crate) mod stale;
+pub(crate) mod streams;
 pub(crate) mod unconnected;
 
 use std::net::{IpAddr, SocketAddr};
@@ -50,6 +51,7 @@ use crate::node::milestones::Milestones;
 use crate::node::recording::{Machine, Recording};
 use crate::node::responses::Responses;
 use crate::node::seeds::{DialResult, Seeds};
+use crate::node::streams::StreamHooks;
 use crate::node::unconnected::Unconnected;
 use crate::notices::Notices;
 use crate::runtime::Sleep;
@@ -106,6 +108,7 @@ pub(crate) struct Shared {
     pub(crate) milestones: Milestones,
     /// Notified while the inbox holds a message.
     pub(crate) arrival: Event,
+    pub(crate) streams: StreamHooks,
     pub(crate) lifecycle: Lifecycle,
     /// `None`: the node is not recorded.
     pub(crate) recording: Option<Recording>,
@@ -210,6 +213,7 @@ impl Shared {
             map_wake: settings.map_wake,
             milestones: Milestones::default(),
             arrival: Event::new(),
+            streams: settings.streams,
             lifecycle: Lifecycle::default(),
             recording: settings.recording,
             log_limiter: LogLimiter::default(),
@@ -312,6 +316,7 @@ impl Shared {
         for control in core.controls.values() {
             control.shorten_lease(now, credentials, core.node.config());
         }
+        self.streams.doubt.notify(1);
     }
 
     /// Shortens the leases of the connections whose peer's certificate has expired by the wall clock.
@@ -451,6 +456,7 @@ impl Shared {
         if let Some(recording) = &self.recording {
             recording.end();
         }
+        self.streams.stop();
         self.bus.close();
         self.lifecycle.stopped.raise();
         // Wake the watches, so that they see `stopped` and end.
@@ -482,5 +488,6 @@ pub(crate) struct SharedSettings {
     /// The number of members of an earlier run that this one expects to find.
     pub(crate) remembered: usize,
     pub(crate) map_wake: Option<Arc<Event>>,
+    pub(crate) streams: StreamHooks,
     pub(crate) recording: Option<Recording>,
 }

@@ -83,6 +83,7 @@ Only `key` is on by default.
 | slow down a fast writer | [`wait_until_replicated`](#method.wait_until_replicated), [`replicated_version`](#method.replicated_version), [`unconfirmed_for`](#method.unconfirmed_for) |
 | know what this node lacks | [`is_synced`](#method.is_synced), [`versions_behind`](#method.versions_behind), [`missing_key_values`](#method.missing_key_values), [`kept_out`](#method.kept_out) |
 | exchange messages | [`send`](#method.send), [`broadcast`](#method.broadcast), [`query`](#method.query), [`receive`](#method.receive), [`answer`](#method.answer) |
+| open streams between members | [`listen`](#method.listen), [`connect`](#method.connect) |
 | manage addresses and members | [`join`](#method.join), [`set_seeds`](#method.set_seeds), [`set_advertise_addr`](#method.set_advertise_addr), [`forget`](#method.forget) |
 | rotate the encryption key (feature `key`) | [`reload_key`](#method.reload_key), [`set_keys`](#method.set_keys), [`force_reload_key`](#method.force_reload_key), [`force_set_keys`](#method.force_set_keys) |
 | renew certificates (feature `tls`) | [`reload_tls`](#method.reload_tls), [`force_reload_tls`](#method.force_reload_tls) |
@@ -127,6 +128,7 @@ user's programs.
 | share keys that any member may write | [`shared_map`](#method.shared_map), [`restore_shared_map`](#method.restore_shared_map) |
 | register callbacks | [`on_join`](#method.on_join), [`on_leave`](#method.on_leave), [`on_died`](#method.on_died), [`on_key_change`](#method.on_key_change), [`weak_handle`](#method.weak_handle) |
 | configure subscriptions | [`event_buffer`](#method.event_buffer) |
+| limit the streams between members | [`max_streams`](#method.max_streams) |
 | tune failure detection | [`lan`](#method.lan), [`gossip_interval`](#method.gossip_interval), [`detection`](#method.detection), [`detect_refusals`](#method.detect_refusals) |
 | tune replication | [`replication_interval`](#method.replication_interval), [`transfer_rate`](#method.transfer_rate), [`fetch_ended_within`](#method.fetch_ended_within) |
 | choose what carries gossip | [`transport`](#method.transport), [`max_datagram_bytes`](#method.max_datagram_bytes), [`reuse_connections`](#method.reuse_connections), [`network`](#method.network) |

@@ -19,6 +19,7 @@ mod replication;
 mod resizing;
 mod seeds;
 mod shared_map;
+mod streams;
 mod synced;
 
 use std::time::Duration;

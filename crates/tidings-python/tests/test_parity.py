@@ -14,14 +14,17 @@ from tidings import Cluster, Group, Liveness, Member, MemberList, NodeId, NodeSt
 
 REPOSITORY = Path(__file__).parents[3]
 
+NO_STREAMS = "the package has no streams between members"
 PRESET = "the argument preset"
 PROTOCOL = "a part of the argument protocol"
 
 HANDLE_LACKS = {
     "builder": "the constructor takes the settings",
+    "connect": NO_STREAMS,
     "delete_after_ttl": "it is for aiocluster's programs, which have tidings.aiocluster; set takes a lifetime",
     "extension": "stores a Rust library's state under its type",
     "force_set_keys": "set_keys(force=True)",
+    "listen": NO_STREAMS,
     "local_addr": "address",
     "node_state": "member(name).state",
     "now": "times are datetimes and timedeltas, so the node's own clock is of no use",
@@ -46,6 +49,7 @@ BUILDER_LACKS = {
     "key_value_json": "key_values, with json.dumps",
     "lan": PRESET,
     "local": PRESET,
+    "max_streams": NO_STREAMS,
     "packet_timeout": PROTOCOL,
     "record": "recordings are for those who debug the protocol, and the wheel is built without them",
     "seed": "seeds",

@@ -15,5 +15,6 @@ mod readme;
 mod replication;
 mod runtime;
 mod services_page;
+mod streams_page;
 mod testing_page;
 mod user_key;

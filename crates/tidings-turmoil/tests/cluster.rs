@@ -217,3 +217,23 @@ fn a_node_does_not_start_outside_a_simulation() {
     let error = block_on(Cluster::builder("a").start()).unwrap_err();
     assert!(matches!(&error, StartError::Runtime(why) if why.to_string().contains("turmoil")), "{error}");
 }
+
+#[test]
+fn stream_has_the_traits_of_tokio() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    let mut hosts = Hosts::start(simulation(1), |builder| builder);
+    let (a, b) = (hosts.node("a"), hosts.node("b"));
+    let mut listener = b.listen("echo").unwrap();
+    hosts.sim.client("test", async move {
+        let mut dialled = a.connect(&b.id(), "echo").await?;
+        let mut accepted = listener.accept().await.unwrap();
+        dialled.write_all(&[7; 100_000]).await?;
+        dialled.shutdown().await?;
+        let mut received = Vec::new();
+        accepted.read_to_end(&mut received).await?;
+        assert!(received == [7; 100_000]);
+        Ok(())
+    });
+    hosts.sim.run().unwrap();
+}

@@ -30,6 +30,7 @@ pub mod networks;
 pub mod recording;
 pub mod seeds;
 pub mod shared_map;
+pub mod streams;
 pub mod tls;
 pub mod tls_refused;
 pub mod wait;

@@ -16,6 +16,8 @@ macro_rules! tests {
                 forming::keys_set_changed_and_deleted_are_seen
                 addresses::host_names_are_resolved
                 messages::a_message_is_acknowledged_and_read
+                streams::a_stream_carries_bytes_both_ways
+                streams::only_a_closed_stream_ends_well
                 seeds::three_nodes_form_over_ipv6
                 joining::a_running_node_joins_others
                 writing::keys_written_together_arrive_together
@@ -40,6 +42,7 @@ macro_rules! adapter_tests {
             lifecycle::dropping_the_last_handle_stops_the_node
             networks::bound_sockets_carry_gossip
             networks::the_check_for_authors_of_runtimes_passes
+            streams::a_stream_carries_bytes_both_ways
             tls::a_cluster_with_certificates_on_both_sides_forms
         }
     };
@@ -125,6 +128,17 @@ macro_rules! scenarios {
                 a_message_is_acknowledged_and_read
                 broadcast_and_query_reach_all_other_members
                 unsendable_message_is_refused_with_a_reason
+                [];
+            streams:
+                a_stream_carries_bytes_both_ways
+                a_stream_carries_bytes_over_tls
+                a_stream_carries_bytes_in_memory
+                only_a_closed_stream_ends_well
+                a_closed_stream_arrives_after_its_drop
+                a_writer_waits_for_a_reader_that_pauses
+                each_refusal_of_a_stream_has_its_error
+                streams_end_with_their_node
+                a_stream_ends_with_its_key
                 [];
             shared_map:
                 shared_keys_reach_all_and_outlive_their_writer

@@ -27,6 +27,7 @@ mod sealed_datagrams;
 mod secret_file;
 mod shared_map;
 mod soup;
+mod stream_opening;
 #[path = "../../../tidings-core/tests/world/mod.rs"]
 mod world;
 
@@ -47,6 +48,7 @@ pub use link::link;
 pub use scenario::scenario;
 pub use sealed_datagrams::sealed_datagrams;
 pub use shared_map::shared_map;
+pub use stream_opening::stream_opening;
 
 /// The body of a fuzz target: a function that checks arbitrary bytes.
 #[cfg(not(test))]
@@ -54,7 +56,7 @@ pub type Body = fn(&[u8]);
 
 /// The name and body of each fuzz target.
 #[cfg(not(test))]
-pub const TARGETS: [(&str, Body); 18] = [
+pub const TARGETS: [(&str, Body); 19] = [
     ("against_prost", against_prost),
     ("agent_dns", agent_dns),
     ("agent_events", agent_events),
@@ -75,6 +77,7 @@ pub const TARGETS: [(&str, Body); 18] = [
     ("scenario", scenario),
     ("sealed_datagrams", sealed_datagrams),
     ("shared_map", shared_map),
+    ("stream_opening", stream_opening),
 ];
 
 /// The seeds of a target that generates them in its own module.
@@ -90,6 +93,7 @@ pub(crate) fn seeds_of(target: &str) -> Vec<(&'static str, Vec<u8>)> {
         "scenario" => scenario::seeds(),
         "sealed_datagrams" => sealed_datagrams::seeds(),
         "shared_map" => shared_map::seeds(),
+        "stream_opening" => stream_opening::seeds(),
         _ => Vec::new(),
     }
 }

@@ -76,6 +76,12 @@ fn link_and_endpoint_fuzz_targets_pass_their_seeds() {
     replay("endpoint", &seeds::of("endpoint"), tidings_fuzz_bodies::endpoint);
 }
 
+#[test]
+fn stream_opening_holds_for_its_corpus() {
+    let inputs = corpus::inputs("stream_opening").expect("its archive");
+    replay("stream_opening", &inputs, tidings_fuzz_bodies::stream_opening);
+}
+
 /// Returns where the integers in `cbor` are, and the lengths of its arrays.
 fn numbers(cbor: &[u8]) -> Vec<Range<usize>> {
     let (mut numbers, mut at) = (Vec::new(), 0);

@@ -60,6 +60,10 @@ impl Bindings {
         self.of.get_mut(id.name()).filter(|binding| !binding.is_of(id))
     }
 
+    pub(super) fn owner(&self, name: &str) -> Option<&NodeId> {
+        self.of.get(name).map(|binding| &binding.owner)
+    }
+
     /// Releases a name. Returns whether it was bound.
     pub(super) fn release(&mut self, name: &str) -> bool {
         self.of.remove(name).is_some()

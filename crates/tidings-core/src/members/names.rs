@@ -274,6 +274,11 @@ impl Members {
         binding.owner.tls_name().map(String::from)
     }
 
+    /// Returns the node to whose certificate the name of `id` is bound, if it is.
+    pub(crate) fn owner_of_name(&self, id: &NodeId) -> Option<&NodeId> {
+        self.bindings.owner(id.name())
+    }
+
     /// Binds a node's name to the certificate that it has shown.
     pub(crate) fn bind(&mut self, id: &NodeId, max: usize) {
         self.bindings.bind(id, max);

@@ -28,14 +28,23 @@ impl Node {
     ///
     /// Protocol: `tls-name`.
     pub(super) fn identify(&mut self, at: Moment, id: &NodeId, peer: &PeerIdentity) -> Result<bool, Rejected> {
-        if let Err(held) = peer.check(id) {
-            return Err(Rejected::WrongName { claimed_id: id.clone(), held: held.clone() });
-        }
+        self.check_claim(id, peer)?;
         let is_certified = peer.proves(id);
         if is_certified {
             self.check_name(at, id)?;
         }
         Ok(is_certified)
+    }
+
+    /// Checks `id` against the peer's certificate, if it has shown one.
+    pub(super) fn check_claim(&self, id: &NodeId, peer: &PeerIdentity) -> Result<(), Rejected> {
+        if let Err(held) = peer.check(id) {
+            return Err(Rejected::WrongName { claimed_id: id.clone(), held: held.clone() });
+        }
+        if peer.proves(id) && self.knowledge.config.strict_node_names && id.tls_name() != Some(id.name()) {
+            return Err(Rejected::NodeNameMismatch { claimed_id: id.clone() });
+        }
+        Ok(())
     }
 
     /// Admits the peer as `id`, and returns the proof of its identity. `dialled` is the address that this node dialled,
@@ -75,9 +84,6 @@ impl Node {
 
     /// Checks that a peer with a valid certificate may use the node name in `claimed_id`.
     fn check_name(&mut self, at: Moment, claimed_id: &NodeId) -> Result<(), Rejected> {
-        if self.knowledge.config.strict_node_names && claimed_id.tls_name() != Some(claimed_id.name()) {
-            return Err(Rejected::NodeNameMismatch { claimed_id: claimed_id.clone() });
-        }
         let (members, mut env) = self.knowledge.members(at);
         match members.refuses_name(&mut env, claimed_id) {
             Some(belongs_to) => Err(Rejected::NameTaken { claimed_id: claimed_id.clone(), belongs_to }),

@@ -20,6 +20,7 @@ use zeroize::Zeroizing;
 pub use error::{KeysError, RotationError};
 
 use super::lease::Credentials;
+use super::link::KeyTag;
 
 /// The maximum number of keys. It bounds the work for an incoming connection, on which every key may be tried.
 const MAX_KEYS: usize = 8;
@@ -65,15 +66,19 @@ pub(super) struct Key {
     nonces: Zeroizing<[u8; 32]>,
     /// A public identifier that reveals nothing about the key.
     id: String,
+    /// A longer one, which decides whether a stream's key is still accepted.
+    pub(super) tag: KeyTag,
 }
 
 impl Key {
     fn new(secret: &[u8; 32]) -> Box<Key> {
         let mut id = [0; 32];
         derive(secret, "tidings key id", &mut id);
+        let [.., a, b, c, d, e, f, g, h] = id;
+        let tag = KeyTag(u64::from_le_bytes([a, b, c, d, e, f, g, h]));
         let id = base16ct::lower::encode_string(&id[..4]);
         let blank = Zeroizing::default;
-        let mut key = Box::new(Key { connections: blank(), datagrams: blank(), nonces: blank(), id });
+        let mut key = Box::new(Key { connections: blank(), datagrams: blank(), nonces: blank(), id, tag });
         derive(secret, "tidings connections", &mut key.connections);
         derive(secret, "tidings datagrams", &mut key.datagrams);
         derive(secret, "tidings nonces", &mut key.nonces);
@@ -178,6 +183,13 @@ impl Keys {
     #[must_use]
     pub fn accepts_plaintext(&self) -> bool {
         self.0.iter().any(|entry| matches!(entry, Entry::Plaintext))
+    }
+
+    /// Whether the node accepts a connection with this key, or with none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accepts(&self, key: Option<KeyTag>) -> bool {
+        key.map_or_else(|| self.accepts_plaintext(), |tag| self.accepted().any(|key| key.tag == tag))
     }
 
     /// Returns whether a node with these keys and a peer that publishes the ids `theirs` can connect in both

@@ -5,6 +5,7 @@ mod buffer;
 mod error;
 #[cfg_attr(not(feature = "key"), path = "link/disabled.rs")]
 mod noise;
+pub(crate) mod records;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -59,6 +60,10 @@ enum Layer {
     Sealed(Box<Session>),
     Failed(LinkError),
 }
+
+/// Identifies the encryption key of a connection, without revealing it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyTag(pub(super) u64);
 
 /// What a [`Link`] waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -123,7 +128,7 @@ impl Link {
     pub fn receive(&mut self, bytes: &[u8]) {
         // A buffer that doubled would take up to twice the record's length.
         if let Layer::Sealed(_) = self.layer {
-            self.incoming.reserve(noise::missing_of_record(self.incoming.bytes()).min(self.decoder.max_len()));
+            self.incoming.reserve(records::missing_of_record(self.incoming.bytes()).min(self.decoder.max_len()));
         }
         self.incoming.extend(bytes);
     }
@@ -133,7 +138,7 @@ impl Link {
     pub fn space(&mut self) -> &mut [u8] {
         let expected = match &self.layer {
             Layer::Plaintext => self.decoder.space().len().min(MAX_READ),
-            Layer::Sealed(_) => noise::missing_of_record(self.incoming.bytes()),
+            Layer::Sealed(_) => records::missing_of_record(self.incoming.bytes()),
             Layer::Greeting(_) | Layer::Failed(_) => 0,
         };
         self.incoming.space(expected + READ_AHEAD)
@@ -209,6 +214,20 @@ impl Link {
             self.shrink();
         }
         Ok(())
+    }
+
+    /// Allows bytes behind the peer's next packet, as there may be behind the answer that accepts a stream.
+    pub fn expect_records(&mut self) {
+        self.is_reusable = true;
+    }
+
+    /// Returns the key with which the handshake was made, or `None` for plaintext.
+    #[must_use]
+    pub fn key(&self) -> Option<KeyTag> {
+        match &self.layer {
+            Layer::Sealed(session) => Some(session.key()),
+            _ => None,
+        }
     }
 
     /// Frees the buffers that a long packet has left behind.

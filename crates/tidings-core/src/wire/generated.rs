@@ -202,6 +202,29 @@ pub struct TidingsPacketPb {
     /// sender read the peer's last packet.
     #[prost(uint64, tag = "120")]
     pub keep: u64,
+    /// Only in a connection's first packet, beside a PROBE, and in the answer, which then has no other field. A node without
+    /// streams answers the PROBE instead.
+    #[prost(message, optional, tag = "122")]
+    pub stream: ::core::option::Option<StreamPb>,
+}
+/// Turns a connection into a stream between two programs. A request has all fields but `answer`, and an answer no other.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StreamPb {
+    /// The dialler and its process.
+    #[prost(message, optional, tag = "1")]
+    pub node_id: ::core::option::Option<NodeIdPb>,
+    #[prost(uint32, tag = "2")]
+    pub run: u32,
+    /// The hash and the run of the member that the dialler wants to reach.
+    #[prost(fixed64, tag = "3")]
+    pub to: u64,
+    #[prost(uint32, tag = "4")]
+    pub to_run: u32,
+    /// The name that the acceptor's program listens to: 1 to 255 bytes.
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "StreamAnswerPb", tag = "6")]
+    pub answer: i32,
 }
 /// Replicates key-values. Each additional datagram of a reply also holds this message, with only a slice and updates.
 ///
@@ -497,6 +520,47 @@ impl VersionStatusEnumPb {
             "SET" => Some(Self::Set),
             "DELETED" => Some(Self::Deleted),
             "DELETE_AFTER_TTL" => Some(Self::DeleteAfterTtl),
+            _ => None,
+        }
+    }
+}
+/// A reader treats an unknown value as a malformed packet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StreamAnswerPb {
+    NoStreamAnswer = 0,
+    /// Records with the programs' bytes follow, in both directions.
+    Accepted = 1,
+    NotListening = 2,
+    BacklogFull = 3,
+    TooManyStreams = 4,
+    /// The acceptor is not the process that the request names.
+    OtherProcess = 5,
+}
+impl StreamAnswerPb {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::NoStreamAnswer => "NO_STREAM_ANSWER",
+            Self::Accepted => "ACCEPTED",
+            Self::NotListening => "NOT_LISTENING",
+            Self::BacklogFull => "BACKLOG_FULL",
+            Self::TooManyStreams => "TOO_MANY_STREAMS",
+            Self::OtherProcess => "OTHER_PROCESS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "NO_STREAM_ANSWER" => Some(Self::NoStreamAnswer),
+            "ACCEPTED" => Some(Self::Accepted),
+            "NOT_LISTENING" => Some(Self::NotListening),
+            "BACKLOG_FULL" => Some(Self::BacklogFull),
+            "TOO_MANY_STREAMS" => Some(Self::TooManyStreams),
+            "OTHER_PROCESS" => Some(Self::OtherProcess),
             _ => None,
         }
     }

@@ -26,6 +26,7 @@ mod extras;
 mod keep;
 mod origin;
 mod request;
+pub(crate) mod stream;
 mod tag;
 mod versions;
 

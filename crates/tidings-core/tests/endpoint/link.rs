@@ -9,7 +9,7 @@ use crate::common::{keys, random};
 const LIMIT: usize = 131_014;
 
 /// Carries the output of `from` to `to`, in reads of the given sizes, and returns the packet in it.
-fn carry(from: &mut Link, to: &mut Link, cuts: &[usize]) -> Result<Option<Bytes>, LinkError> {
+pub(crate) fn carry(from: &mut Link, to: &mut Link, cuts: &[usize]) -> Result<Option<Bytes>, LinkError> {
     let mut bytes = from.poll_write().unwrap_or_default();
     let mut cuts = cuts.iter().cycle();
     let mut packet = None;
@@ -24,7 +24,7 @@ fn carry(from: &mut Link, to: &mut Link, cuts: &[usize]) -> Result<Option<Bytes>
     Ok(packet)
 }
 
-fn connected(has_key: bool, cuts: &[usize]) -> (Link, Link) {
+pub(crate) fn connected(has_key: bool, cuts: &[usize]) -> (Link, Link) {
     let mut dialler = Link::dialled(LIMIT);
     let mut acceptor = Link::accepted(LIMIT);
     if has_key {
@@ -36,7 +36,7 @@ fn connected(has_key: bool, cuts: &[usize]) -> (Link, Link) {
     (dialler, acceptor)
 }
 
-fn reply(packet: Option<Bytes>) -> Reply {
+pub(crate) fn reply(packet: Option<Bytes>) -> Reply {
     Reply { packet, next: Next::Read, rejected: None }
 }
 

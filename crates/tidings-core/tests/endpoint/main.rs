@@ -13,3 +13,4 @@ mod plaintext;
 mod readme;
 mod shared_map;
 mod strangers;
+mod streams;

@@ -22,6 +22,8 @@ pub struct Options {
     pub(crate) leave_timeout: Duration,
     pub(crate) shutdown_timeout: Duration,
     pub(crate) event_buffer: usize,
+    /// `None`: it follows from the limit of open files.
+    pub(crate) max_streams: Option<usize>,
     pub(crate) tls_name: Option<String>,
     /// The agent also applies this to its token files.
     #[cfg(any(feature = "key", feature = "tls-no-provider", feature = "settings"))]
@@ -45,6 +47,7 @@ impl Default for Options {
             shutdown_timeout: end_timeout,
             // The size of aiocluster's hook queue.
             event_buffer: 10_000,
+            max_streams: None,
             tls_name: None,
             #[cfg(any(feature = "key", feature = "tls-no-provider", feature = "settings"))]
             allows_world_readable_key: false,

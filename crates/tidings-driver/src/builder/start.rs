@@ -22,6 +22,7 @@ use crate::encryption::Protection;
 use crate::encryption::key::Keyring;
 use crate::encryption::tls::Endpoint;
 use crate::error::start::StartError;
+use crate::exchange::stream;
 use crate::gossip::udp_port::take_udp_port;
 use crate::gossip::{accept, run};
 use crate::group::task::{Groups, refresh_groups};
@@ -32,6 +33,7 @@ use crate::names::Names;
 use crate::names::lookups::check_seeds;
 use crate::network::source::Source;
 use crate::node::background::{awaited_at_shutdown, while_running};
+use crate::node::streams::StreamHooks;
 use crate::node::{Shared, SharedSettings, Timeouts, recording};
 use crate::record::{self, RecordFile};
 use crate::remembered::{Remembered, StoredMembers, remember};
@@ -203,6 +205,7 @@ impl<R: Runtime> Builder<R> {
             event_buffer: builder.options.event_buffer,
             remembered: remembered.as_ref().map_or(0, Remembered::expected),
             map_wake: participation.as_ref().map(|participation| Arc::clone(&participation.wake)),
+            streams: StreamHooks::new::<R>(builder.options.max_streams, stream::dial::<R>),
             recording: record.as_ref().map(RecordFile::recording),
         };
         let shared = Arc::new(Shared::new(node, clock, settings));

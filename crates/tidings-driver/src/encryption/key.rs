@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError, RwLock};
 
 use tidings_core::Keys;
+use tidings_core::internal::streams::KeyTag;
 use tidings_core::internal::{Credentials, Link};
 use tidings_core::rand_core::{TryCryptoRng, TryRng, utils};
 
@@ -89,6 +90,11 @@ impl Keyring {
     /// Returns whether the node accepts connections without a key.
     pub(crate) fn accepts_plaintext(&self) -> bool {
         self.current().accepts_plaintext()
+    }
+
+    /// Returns whether the node accepts a connection with this key, or with none.
+    pub(crate) fn accepts(&self, key: Option<KeyTag>) -> bool {
+        self.current().accepts(key)
     }
 
     /// Returns the `given` keys, or else those in the key file, without using them yet.

@@ -7,6 +7,7 @@ mod configs;
 mod endpoint;
 mod network;
 mod peer_authorities;
+mod peer_chain;
 pub(crate) mod pem;
 mod sessions;
 #[cfg(test)]
@@ -20,6 +21,7 @@ use std::sync::Arc;
 use rustls::{ClientConfig, ServerConfig};
 
 pub(crate) use endpoint::Endpoint;
+pub(crate) use peer_chain::PeerChain;
 
 use configs::PemFiles;
 use sessions::ClientSessions;

@@ -16,8 +16,7 @@ use crate::runtime::deadline::{next, within};
 /// The maximum wait for one address of a host before the next one is dialled in parallel.
 const MAX_NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(150);
 
-/// Connects to one of the host's addresses, and returns the stream and that address. The next address is dialled when
-/// an attempt fails or exceeds its share of the timeout; slow attempts continue in parallel.
+/// Resolves the host of an exchange, connects to it, and returns the stream and its address.
 pub(super) async fn connect<R: Runtime>(
     exchange: &OpenExchange,
     transmit: &Transmit,
@@ -29,7 +28,26 @@ pub(super) async fn connect<R: Runtime>(
     let addresses = addresses?;
     exchange.is_resolving.store(false, Ordering::Relaxed);
 
-    let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
+    let delivery_timeout = shared.read(|node, _| node.config().exchange_timeouts.packet);
+    let destination = |address| Destination {
+        address,
+        tls_name: transmit.tls_name.clone(),
+        connect_timeout: transmit.connect_timeout,
+        delivery_timeout,
+        source: shared.source,
+        is_member_stream: false,
+    };
+    connect_to_any::<R>(shared, addresses.into_iter().map(destination).collect()).await
+}
+
+/// Connects to one of a host's addresses, and returns the stream and that address. The next address is dialled when
+/// an attempt fails or exceeds its share of the timeout; slow attempts continue in parallel.
+pub(super) async fn connect_to_any<R: Runtime>(
+    shared: &Shared,
+    addresses: Vec<Destination>,
+) -> Result<(NetworkStream, SocketAddr), Failure> {
+    let timeout = addresses.first().map_or(Duration::ZERO, |first| first.connect_timeout);
+    let share = timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let share = share.min(MAX_NEXT_ADDRESS_DELAY);
 
     let mut waiting = addresses.into_iter();
@@ -37,7 +55,7 @@ pub(super) async fn connect<R: Runtime>(
     let mut failure = Failure::ConnectTimedOut;
     loop {
         if let Some(address) = waiting.next() {
-            open.push(Box::pin(connect_to(shared, transmit, address)));
+            open.push(Box::pin(connect_to(shared, address)));
         }
 
         let ended = match waiting.len() {
@@ -56,17 +74,7 @@ pub(super) async fn connect<R: Runtime>(
     }
 }
 
-async fn connect_to(
-    shared: &Shared,
-    transmit: &Transmit,
-    address: SocketAddr,
-) -> Result<(NetworkStream, SocketAddr), Failure> {
-    let to = Destination {
-        address,
-        tls_name: transmit.tls_name.clone(),
-        connect_timeout: transmit.connect_timeout,
-        delivery_timeout: shared.read(|node, _| node.config().exchange_timeouts.packet),
-        source: shared.source,
-    };
+async fn connect_to(shared: &Shared, to: Destination) -> Result<(NetworkStream, SocketAddr), Failure> {
+    let address = to.address;
     Ok((shared.network.connect(to).await.map_err(Failure::of_dial)?, address))
 }

@@ -2,19 +2,13 @@
 
 use bytes::Bytes;
 use futures_lite::future::or;
+use tidings_core::Outcome;
 use tidings_core::internal::Transmit;
-use tidings_core::{Outcome, PeerIdentity};
 
 use crate::node::Shared;
 use crate::node::control::Control;
 use crate::runtime::Runtime;
-use crate::transport::connection::{Connection, Traffic};
-
-/// A connection after its handshake.
-pub(crate) struct Secured {
-    pub(crate) connection: Connection,
-    pub(crate) identity: PeerIdentity,
-}
+use crate::transport::connection::{Secured, Traffic};
 
 /// The event that ends the wait on an idle connection.
 pub(crate) enum IdleEvent {

@@ -4,20 +4,22 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_core::internal::streams::concerns_stream;
 use tidings_core::internal::{Credentials, Handshake, Link, LinkPhase, NodeIo, Transmit, Via};
 use tidings_core::wire::frame::FrameError;
 use tidings_core::{LinkError, Node, Outcome, Rejected};
 use tracing::{debug, warn};
 
 use super::connect::connect;
-use super::kept::Secured;
 use super::open::OpenExchange;
+use super::stream;
 use crate::error::failure::Failure;
 use crate::network::NetworkStream;
 use crate::network::stream::{Established, Stream};
+use crate::node::Shared;
 use crate::runtime::Runtime;
 use crate::stats::history::Direction;
-use crate::transport::connection::Connection;
+use crate::transport::connection::{Connection, Expiry, Secured};
 use crate::transport::read_ahead::ReadAhead;
 
 /// How long a CPU-starved node delays a handshake, so that datagrams are answered first. A connection often repeats the
@@ -61,7 +63,9 @@ pub(super) async fn run_dialled<R: Runtime>(open: &OpenExchange, transmit: &Tran
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
     }
 
-    let secured = secure::<R>(open, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame)).await;
+    let handshake = shared.protection.connect(stream, &transmit.to, transmit.tls_name.as_deref());
+    let secured = secure::<R>(shared, handshake, Link::dialled(shared.max_frame)).await;
+    let secured = secured.inspect(|secured| limit_lease(open, secured));
     if secured.as_ref().err().is_none_or(|failed| failed.failure.reason() == Outcome::KeyRefused) {
         shared.note_verdict(&transmit.to, address, secured.is_ok());
     }
@@ -108,18 +112,22 @@ pub(super) async fn run_accepted<R: Runtime>(
         stream.0.stream = Box::new(ahead);
     }
 
-    let secured = secure::<R>(open, shared.protection.accept(stream), Link::accepted(shared.max_frame)).await?;
-    run_exchange(open, secured, None).await
+    let mut secured = secure::<R>(shared, shared.protection.accept(stream), Link::accepted(shared.max_frame)).await?;
+    limit_lease(open, &secured);
+    let opening = receive(open, &mut secured).await?;
+    if concerns_stream(&opening) {
+        return stream::accept(open, secured, &opening).await;
+    }
+    run_exchange(open, secured, Some(opening)).await
 }
 
 /// Runs `handshake`, then that of `link`. If TLS or the encryption key refuses the peer, its stream is left over,
 /// so that it can read the refusal.
-async fn secure<R: Runtime>(
-    open: &OpenExchange,
+pub(super) async fn secure<R: Runtime>(
+    shared: &Shared,
     handshake: impl Future<Output = Result<Established, (Failure, Option<Stream>)>>,
     mut link: Link,
 ) -> Result<Secured, Failed> {
-    let shared = &*open.shared;
     let (began, began_by_wall_clock) = (shared.clock.now(), R::wall_clock());
     let Established { stream, identity, valid_for } = match handshake.await {
         Ok(established) => established,
@@ -129,22 +137,54 @@ async fn secure<R: Runtime>(
         Err((failure, _)) => return Err(failure.into()),
     };
 
-    if let Some(left) = valid_for {
-        shared.read(|node, _| open.control.shorten_lease(began + left, Credentials::Withdrawn, node.config()));
-        if let Some(end) = began_by_wall_clock.checked_add(left) {
-            open.control.certificate_end.get_or_init(|| end);
-        }
-    }
+    let expiry = valid_for
+        .map(|left| Expiry { by_node_clock: began + left, by_wall_clock: began_by_wall_clock.checked_add(left) });
 
     shared.protection.protect(&mut link).map_err(Failure::Broken)?;
     let mut connection = Connection::new(stream, link);
     match connection.handshake().await {
-        Ok(()) => Ok(Secured { connection, identity }),
+        Ok(()) => Ok(Secured { connection, identity, expiry }),
         Err(failure @ Failure::Link(LinkError::KeyUnknown)) => {
             Err(Failed { failure, leftover: Leftover::Closing(connection.into_stream()) })
         }
         Err(failure) => Err(failure.into()),
     }
+}
+
+/// Ends the connection's lease with the peer's certificate.
+fn limit_lease(open: &OpenExchange, secured: &Secured) {
+    let Some(Expiry { by_node_clock, by_wall_clock }) = secured.expiry else { return };
+    open.shared.read(|node, _| open.control.shorten_lease(by_node_clock, Credentials::Withdrawn, node.config()));
+    if let Some(end) = by_wall_clock {
+        open.control.certificate_end.get_or_init(|| end);
+    }
+}
+
+async fn receive(open: &OpenExchange, secured: &mut Secured) -> Result<Bytes, Failure> {
+    secured.connection.receive(&open.shared.counters, &open.traffic).await.inspect_err(|failure| {
+        if let Failure::Link(LinkError::Frame(FrameError::TooLong { .. })) = failure {
+            open.shared.with_node(|node, now| node.handle_too_long(now, open.exchange));
+        }
+    })
+}
+
+/// Counts and logs a rejected packet.
+pub(super) fn note_rejected(open: &OpenExchange, reason: &Rejected) {
+    let peer = &open.address;
+    open.shared.counters.packets_rejected.increment();
+    match reason {
+        // Reaching itself is normal for a node whose seed name resolves to all members.
+        Rejected::OwnPacket => debug!(%peer, %reason, "packet rejected"),
+        _ if open.should_log(reason) => warn!(%peer, %reason, "packet rejected"),
+        _ => debug!(%peer, %reason, "packet rejected"),
+    }
+}
+
+/// Closes the sending side of a connection whose last packet is written.
+pub(super) async fn finish(shared: &Shared, connection: Connection, rejected: Option<Rejected>) -> Finished {
+    let stream = connection.finish().await;
+    let leftover = if shared.protection.has_close_notify() { Leftover::Closing(stream) } else { Leftover::Nothing };
+    Finished { rejected, leftover }
 }
 
 /// Passes each packet to the node and sends its replies, until the node ends the exchange. `opening` is the first packet,
@@ -155,18 +195,13 @@ pub(super) async fn run_exchange(
     mut opening: Option<Bytes>,
 ) -> Result<Finished, Failed> {
     let shared = &*open.shared;
-    let peer = &open.address;
     let exchange = open.exchange;
     let via = if open.direction == Direction::Dialled { Via::Dialled(exchange) } else { Via::Accepted(exchange) };
 
     loop {
         let packet = match opening.take() {
             Some(packet) => packet,
-            None => secured.connection.receive(&shared.counters, &open.traffic).await.inspect_err(|failure| {
-                if let Failure::Link(LinkError::Frame(FrameError::TooLong { .. })) = failure {
-                    shared.with_node(|node, now| node.handle_too_long(now, exchange));
-                }
-            })?,
+            None => receive(open, &mut secured).await?,
         };
 
         let (reply, keeping) = shared.with_node(|node, now| {
@@ -183,23 +218,14 @@ pub(super) async fn run_exchange(
         })?;
 
         if let Some(reason) = &reply.rejected {
-            shared.counters.packets_rejected.increment();
-            match reason {
-                // Reaching itself is normal for a node whose seed name resolves to all members.
-                Rejected::OwnPacket => debug!(%peer, %reason, "packet rejected"),
-                _ if open.should_log(reason) => warn!(%peer, %reason, "packet rejected"),
-                _ => debug!(%peer, %reason, "packet rejected"),
-            }
+            note_rejected(open, reason);
         }
 
         secured.connection.reply(&shared.counters, &open.traffic, &reply, keeping).await?;
 
         let phase = secured.connection.link().phase();
         if phase == LinkPhase::Finished {
-            let stream = secured.connection.finish().await;
-            let leftover =
-                if shared.protection.has_close_notify() { Leftover::Closing(stream) } else { Leftover::Nothing };
-            return Ok(Finished { rejected: reply.rejected, leftover });
+            return Ok(finish(shared, secured.connection, reply.rejected).await);
         }
         if phase == LinkPhase::Idle {
             open.is_kept.store(true, Ordering::Relaxed);

@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::{fmt, io};
 
 use super::{DatagramSocket, Destination, Network, NetworkStream};
+use crate::network::keepalive::keep_alive;
 use crate::network::retransmission::limit_retransmission;
 use crate::runtime::Runtime;
 use crate::runtime::segments::limit_sent_segments;
@@ -48,7 +49,11 @@ impl<R: Runtime> Network for HostNetwork<R> {
 
     async fn connect(&self, to: &Destination) -> io::Result<NetworkStream> {
         let stream = to.source.connect::<R>(to.address, to.connect_timeout).await?;
-        limit_retransmission::<R>(&stream, to.delivery_timeout);
+        if to.is_member_stream {
+            keep_alive::<R>(&stream);
+        } else {
+            limit_retransmission::<R>(&stream, to.delivery_timeout);
+        }
         limit_sent_segments::<R>(&stream);
         Ok(NetworkStream::new(stream))
     }

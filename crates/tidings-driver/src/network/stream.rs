@@ -1,5 +1,6 @@
 //! A stream of a network, and what it proves about its peer.
 
+use std::any::Any;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -61,9 +62,9 @@ impl fmt::Debug for NetworkStream {
 /// The byte stream of a connection, with or without TLS.
 pub(crate) type Stream = Box<dyn ReadWrite>;
 
-pub(crate) trait ReadWrite: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(crate) trait ReadWrite: Any + AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> ReadWrite for S {}
+impl<S: Any + AsyncRead + AsyncWrite + Send + Unpin> ReadWrite for S {}
 
 /// The result of a handshake.
 pub(crate) struct Established {

@@ -101,6 +101,9 @@ impl Shared {
             self.bus.observers.mark_everyone();
         }
         core.last_event = event.sequence;
+        if let EventKind::NodeDied { .. } | EventKind::NodeRestarted { .. } = event.kind {
+            self.streams.doubt.notify(1);
+        }
     }
 
     pub(super) fn log(&self, to_log: &DeferredLog) {

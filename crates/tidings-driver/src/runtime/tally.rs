@@ -19,6 +19,12 @@ impl Tally {
         Counted(Arc::clone(self))
     }
 
+    /// Like [`add`](Tally::add), unless the count has reached `limit`.
+    pub(crate) fn add_below(self: &Arc<Tally>, limit: usize) -> Option<Counted> {
+        self.count.try_update(Ordering::SeqCst, Ordering::SeqCst, |count| (count < limit).then_some(count + 1)).ok()?;
+        Some(Counted(Arc::clone(self)))
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.count.load(Ordering::SeqCst)
     }

@@ -1,13 +1,16 @@
 //! Sending and receiving packets on one TCP connection.
 
 use std::io;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use futures_lite::{AsyncReadExt, AsyncWriteExt};
-use tidings_core::LinkError;
+use tidings_core::internal::streams::Records;
 use tidings_core::internal::{Keeping, Link, LinkPhase, Reply};
 use tidings_core::wire::frame::HEADER_LEN;
+use tidings_core::{Instant, LinkError, PeerIdentity};
 
+use crate::encryption::{Credential, Protection};
 use crate::error::failure::Failure;
 use crate::network::stream::Stream;
 use crate::stats::{Counter, Counters};
@@ -17,6 +20,21 @@ use crate::stats::{Counter, Counters};
 pub(crate) struct Traffic {
     pub(crate) sent: Counter,
     pub(crate) received: Counter,
+}
+
+/// A connection after its handshake.
+pub(crate) struct Secured {
+    pub(crate) connection: Connection,
+    pub(crate) identity: PeerIdentity,
+    pub(crate) expiry: Option<Expiry>,
+}
+
+/// When the peer's certificate expires.
+#[derive(Clone, Copy)]
+pub(crate) struct Expiry {
+    pub(crate) by_node_clock: Instant,
+    /// The wall clock may be set forward, unlike the node's.
+    pub(crate) by_wall_clock: Option<SystemTime>,
 }
 
 /// A stream and its [`Link`]. The caller handles timeouts.
@@ -79,6 +97,18 @@ impl Connection {
     /// Returns the stream, which carries no more packets.
     pub(crate) fn into_stream(self) -> Stream {
         self.stream
+    }
+
+    /// Prepares for becoming a program's stream, whose bytes may follow the peer's next packet directly. Returns what the
+    /// peer has shown in its handshake.
+    pub(crate) fn expect_records(&mut self, protection: &Protection) -> Credential {
+        self.link.expect_records();
+        protection.adopt(&mut self.stream, &self.link)
+    }
+
+    /// Returns the parts of a program's stream.
+    pub(crate) fn into_records(self) -> Result<(Stream, Records), Failure> {
+        Ok((self.stream, self.link.into_records()?))
     }
 
     /// Receives the peer's next packet. If the future is dropped, the next call continues with the same packet.

@@ -51,15 +51,17 @@ impl Node {
             if let Some((exchange, _)) = node.exchanges.dialling(address).find(|(_, it)| has_own_connection(*it)) {
                 return Ok(exchange);
             }
-            let config = &node.knowledge.config;
-            let error = if !config.reach.may_include(address) {
-                DialError::OffLoopback
-            } else if !config.allows_dial(address) {
-                DialError::NotAllowed
-            } else {
-                DialError::Busy
-            };
+            let error = node.exclusion_of(address).unwrap_or(DialError::Busy);
             node.dial_at_once(at, address.clone()).ok_or(error)
         })
+    }
+
+    /// Returns why the settings forbid dialling `address`, if they do.
+    pub(in crate::node) fn exclusion_of(&self, address: &Address) -> Option<DialError> {
+        let config = &self.knowledge.config;
+        if !config.reach.may_include(address) {
+            return Some(DialError::OffLoopback);
+        }
+        (!config.allows_dial(address)).then_some(DialError::NotAllowed)
     }
 }

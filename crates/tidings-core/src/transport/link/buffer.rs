@@ -33,6 +33,17 @@ impl Buffer {
         self.storage.reserve_exact((self.bytes().len() + len).saturating_sub(self.storage.len()));
     }
 
+    /// Like [`Buffer::space`], but allocates no more than it returns.
+    pub(super) fn exact_space(&mut self, len: usize) -> &mut [u8] {
+        self.reserve(len);
+        self.space(len)
+    }
+
+    /// The number of bytes that fit without an allocation.
+    pub(super) fn capacity(&self) -> usize {
+        self.storage.len()
+    }
+
     /// Appends the first `count` bytes of [`Buffer::space`].
     pub(super) fn advance(&mut self, count: usize) {
         self.end = self.end.saturating_add(count).min(self.storage.len());

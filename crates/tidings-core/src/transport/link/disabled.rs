@@ -2,7 +2,9 @@
 
 use alloc::vec::Vec;
 
-use super::{Buffer, Layer, LinkError};
+use super::{Buffer, KeyTag, Layer, LinkError};
+
+pub(super) const TAG_LEN: usize = 0;
 
 pub(super) enum Greeting {}
 
@@ -15,6 +17,18 @@ impl Greeting {
 pub(super) enum Session {}
 
 impl Session {
+    pub(super) fn key(&self) -> KeyTag {
+        match *self {}
+    }
+
+    pub(super) fn seal(&mut self, _: &[u8], _: &mut [u8]) -> Result<(), LinkError> {
+        match *self {}
+    }
+
+    pub(super) fn open(&mut self, _: &[u8], _: &mut [u8]) -> Result<usize, LinkError> {
+        match *self {}
+    }
+
     pub(super) fn decrypt(&mut self, _: &mut Buffer, _: &mut Buffer, _: usize) -> Result<(), LinkError> {
         match *self {}
     }
@@ -22,8 +36,4 @@ impl Session {
     pub(super) fn encrypt(&mut self, _: &[u8], _: &mut Vec<u8>) -> Result<(), LinkError> {
         match *self {}
     }
-}
-
-pub(super) fn missing_of_record(_: &[u8]) -> usize {
-    0
 }

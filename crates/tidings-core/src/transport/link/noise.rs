@@ -20,20 +20,19 @@ use snow::{Builder, HandshakeState, TransportState};
 use zeroize::Zeroizing;
 
 use super::error::foreign;
-use super::{Buffer, GREETING, Layer, Link, LinkError};
+use super::records::{HEADER_LEN, record_len};
+use super::{Buffer, GREETING, KeyTag, Layer, Link, LinkError};
 use crate::transport::keys::{Key, Keys};
 use crate::wire::frame::{self, FrameError};
 
 const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
 /// The length of an authentication tag.
-const TAG_LEN: usize = 16;
+pub(super) const TAG_LEN: usize = 16;
 /// The length of a handshake message: an ephemeral public key and a tag.
 const HANDSHAKE_LEN: usize = 32 + TAG_LEN;
 /// The acceptor's first byte if it has the dialler's key. Otherwise it sends [`REFUSED`].
 const WELCOME: u8 = 1;
 const REFUSED: u8 = 0;
-/// The length of a record's length prefix.
-const HEADER_LEN: usize = 2;
 const MAX_PLAINTEXT_LEN: usize = u16::MAX as usize - TAG_LEN;
 
 /// The private key that one side uses for one handshake. It is boxed, so that moving it leaves no copy behind.
@@ -66,7 +65,7 @@ impl Link {
 
 /// A handshake that waits for the peer's message.
 pub(super) enum Greeting {
-    Dialler(Box<HandshakeState>),
+    Dialler(Box<HandshakeState>, KeyTag),
     Acceptor(Acceptor),
 }
 
@@ -74,7 +73,7 @@ impl Greeting {
     /// Reads the peer's message if it is complete, and returns the link's next layer.
     pub(super) fn read(self, incoming: &mut Buffer, outgoing: &mut Vec<u8>) -> Result<Layer, LinkError> {
         match self {
-            Greeting::Dialler(noise) => read_verdict(noise, incoming),
+            Greeting::Dialler(noise, key) => read_verdict(noise, key, incoming),
             Greeting::Acceptor(acceptor) => acceptor.read_hello(incoming, outgoing),
         }
     }
@@ -83,23 +82,23 @@ impl Greeting {
 fn greet(key: &Key, cluster_id: &str, ephemeral: Ephemeral, outgoing: &mut Vec<u8>) -> Result<Layer, LinkError> {
     let mut noise = builder(key, cluster_id, ephemeral).and_then(Builder::build_initiator).map_err(corrupt)?;
     write_message(&mut noise, &GREETING, outgoing)?;
-    Ok(Layer::Greeting(Greeting::Dialler(Box::new(noise))))
+    Ok(Layer::Greeting(Greeting::Dialler(Box::new(noise), key.tag)))
 }
 
 /// Reads whether the acceptor has the dialler's key, and returns the next layer: still the greeting if bytes are
 /// missing.
-fn read_verdict(mut noise: Box<HandshakeState>, incoming: &mut Buffer) -> Result<Layer, LinkError> {
+fn read_verdict(mut noise: Box<HandshakeState>, key: KeyTag, incoming: &mut Buffer) -> Result<Layer, LinkError> {
     if incoming.bytes().first().is_some_and(|verdict| *verdict != WELCOME)
         && let Some(error) = mismatch(incoming.bytes(), LinkError::KeyRefused)
     {
         return Err(error);
     }
     let Some(message) = incoming.bytes().get(1..=HANDSHAKE_LEN) else {
-        return Ok(Layer::Greeting(Greeting::Dialler(noise)));
+        return Ok(Layer::Greeting(Greeting::Dialler(noise, key)));
     };
     noise.read_message(message, &mut []).map_err(corrupt)?;
     incoming.consume(1 + HANDSHAKE_LEN);
-    sealed(*noise)
+    sealed(*noise, key)
 }
 
 /// Returns the error for a peer whose first bytes are no handshake: `of_node`, unless they show another protocol. Returns
@@ -137,13 +136,14 @@ impl Acceptor {
         let Some(hello) = incoming.bytes().get(..GREETING.len() + HANDSHAKE_LEN) else {
             return Ok(Layer::Greeting(Greeting::Acceptor(self)));
         };
-        let Some(mut noise) = self.keys.accepted().find_map(|key| self.try_key(key, hello)) else {
+        let Some((mut noise, key)) = self.keys.accepted().find_map(|key| Some((self.try_key(key, hello)?, key.tag)))
+        else {
             outgoing.push(REFUSED);
             return Err(LinkError::KeyUnknown);
         };
         incoming.consume(hello.len());
         write_message(&mut noise, &[WELCOME], outgoing)?;
-        sealed(noise)
+        sealed(noise, key)
     }
 
     fn try_key(&self, key: &Key, hello: &[u8]) -> Option<HandshakeState> {
@@ -168,8 +168,8 @@ fn write_message(noise: &mut HandshakeState, prefix: &[u8], outgoing: &mut Vec<u
     Ok(())
 }
 
-fn sealed(noise: HandshakeState) -> Result<Layer, LinkError> {
-    Ok(Layer::Sealed(Box::new(Session(noise.into_transport_mode().map_err(corrupt)?))))
+fn sealed(noise: HandshakeState, key: KeyTag) -> Result<Layer, LinkError> {
+    Ok(Layer::Sealed(Box::new(Session { noise: noise.into_transport_mode().map_err(corrupt)?, key })))
 }
 
 fn corrupt(_: snow::Error) -> LinkError {
@@ -177,9 +177,26 @@ fn corrupt(_: snow::Error) -> LinkError {
 }
 
 /// The encryption of a connection after its handshake. A record is a Noise message behind its length.
-pub(super) struct Session(TransportState);
+pub(super) struct Session {
+    noise: TransportState,
+    key: KeyTag,
+}
 
 impl Session {
+    pub(super) fn key(&self) -> KeyTag {
+        self.key
+    }
+
+    /// Encrypts `content` into `message`, which is longer by a tag.
+    pub(super) fn seal(&mut self, content: &[u8], message: &mut [u8]) -> Result<(), LinkError> {
+        self.noise.write_message(content, message).map(drop).map_err(corrupt)
+    }
+
+    /// Decrypts `message` into `content`, and returns the length of that.
+    pub(super) fn open(&mut self, message: &[u8], content: &mut [u8]) -> Result<usize, LinkError> {
+        self.noise.read_message(message, content).map_err(corrupt)
+    }
+
     /// Decrypts complete records until `decrypted` holds something.
     ///
     /// A record holds at most one frame. So its header shows a packet that exceeds `limit`, before it takes any memory.
@@ -197,7 +214,7 @@ impl Session {
             }
 
             let Some(message) = incoming.bytes().get(HEADER_LEN..len) else { break };
-            let count = self.0.read_message(message, decrypted.space(message.len())).map_err(corrupt)?;
+            let count = self.open(message, decrypted.space(message.len()))?;
             decrypted.advance(count);
             incoming.consume(len);
         }
@@ -212,20 +229,10 @@ impl Session {
             outgoing.extend_from_slice(&len.to_be_bytes());
             let start = outgoing.len();
             outgoing.resize(start + usize::from(len), 0);
-            self.0.write_message(content, &mut outgoing[start..]).map_err(corrupt)?;
+            self.seal(content, &mut outgoing[start..])?;
         }
         Ok(())
     }
-}
-
-/// Returns how many bytes are known to be missing from the record that begins with `bytes`.
-pub(super) fn missing_of_record(bytes: &[u8]) -> usize {
-    record_len(bytes).saturating_sub(bytes.len())
-}
-
-/// Returns the length of the record that begins with `bytes`, with its header, as far as it is known.
-fn record_len(bytes: &[u8]) -> usize {
-    HEADER_LEN + bytes.first_chunk().map_or(0, |header| usize::from(u16::from_be_bytes(*header)))
 }
 
 /// Gives snow its usual algorithms, and the ephemeral key in place of a random source, which snow would have to own.

@@ -3,6 +3,7 @@
 use std::io;
 
 use tidings_core::internal::Link;
+use tidings_core::internal::streams::KeyTag;
 
 pub(crate) const DATAGRAM_OVERHEAD: usize = 0;
 
@@ -22,6 +23,10 @@ impl Keyring {
     }
 
     pub(crate) fn accepts_plaintext(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) fn accepts(&self, _: Option<KeyTag>) -> bool {
         match *self {}
     }
 

@@ -16,13 +16,15 @@ pub(super) struct Coalescing<S> {
     buffered: Vec<u8>,
     /// Reads do not flush the buffer, because the peer does not need its contents before the next write.
     is_corked: bool,
+    /// The sides no longer alternate, so writes pass through.
+    is_stopped: bool,
     /// The first four bytes that were read.
     start: Vec<u8>,
 }
 
 impl<S> Coalescing<S> {
     pub(super) fn new(stream: S) -> Coalescing<S> {
-        Coalescing { stream, buffered: Vec::new(), is_corked: false, start: Vec::new() }
+        Coalescing { stream, buffered: Vec::new(), is_corked: false, is_stopped: false, start: Vec::new() }
     }
 
     /// The peer's first bytes, which show its protocol.
@@ -33,6 +35,11 @@ impl<S> Coalescing<S> {
     /// Holds back the buffered bytes until more is written.
     pub(super) fn wait_for_more(&mut self) {
         self.is_corked = true;
+    }
+
+    /// Buffers no further writes. The next write or flush sends what is buffered.
+    pub(super) fn stop(&mut self) {
+        self.is_stopped = true;
     }
 }
 
@@ -80,6 +87,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        if self.is_stopped {
+            ready!(self.poll_send(cx))?;
+            return Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        }
         if self.buffered.len() >= MAX_BUFFERED_BYTES {
             ready!(self.poll_send(cx))?;
         }
@@ -90,9 +101,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         Poll::Ready(Ok(slices.iter().map(|slice| slice.len()).sum()))
     }
 
-    /// Does nothing: the next read or close sends the buffer.
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
+    /// Does nothing until it is stopped: the next read or close sends the buffer.
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if !self.is_stopped {
+            return Poll::Ready(Ok(()));
+        }
+        ready!(self.poll_send(cx))?;
+        Pin::new(&mut self.stream).poll_flush(cx)
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -10,7 +10,17 @@ use crate::network::stream::{Established, Stream};
 
 pub(crate) enum Endpoint {}
 
+pub(crate) enum PeerChain {}
+
 impl Endpoint {
+    pub(crate) fn adopt(&self, _: &mut Stream) -> Option<PeerChain> {
+        match *self {}
+    }
+
+    pub(crate) fn still_trusts(&self, _: &mut PeerChain) -> bool {
+        match *self {}
+    }
+
     pub(crate) fn accepts_anybody(&self) -> bool {
         match *self {}
     }

@@ -1,5 +1,6 @@
 //! A node's TLS endpoint: it runs both sides of the handshake and derives the peer's identity.
 
+use std::any::Any;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
@@ -16,6 +17,7 @@ use super::certificate::{names_of, validity_of};
 use super::coalescing::Coalescing;
 use super::configs::{Expiring, Loaded, OwnCertificate, PemFiles};
 use super::peer_authorities::PeerAuthorities;
+use super::peer_chain::PeerChain;
 use super::sessions::{EXPIRY_MARGIN, ResumptionWindow};
 use super::trust::Trust;
 use super::{Configs, Source, Tls};
@@ -40,6 +42,8 @@ pub(crate) struct Endpoint {
     pub(crate) reloading: Mutex<()>,
     full_handshakes: Counter,
     resumed_handshakes: Counter,
+    /// The reloads that have removed a CA. It changes only while `current` is locked.
+    removals: Counter,
 }
 
 /// The settings for new connections.
@@ -116,6 +120,7 @@ impl Endpoint {
             reloading: Mutex::default(),
             full_handshakes: Counter::default(),
             resumed_handshakes: Counter::default(),
+            removals: Counter::default(),
         })
     }
 
@@ -142,7 +147,31 @@ impl Endpoint {
         self.compare(old, own, files, cause)?;
         let keeps_authorities = old.authorities.roots.iter().all(|it| own.authorities.roots.contains(it));
         *current = new;
+        self.removals.add(u64::from(!keeps_authorities));
         Ok((members, if keeps_authorities { Credentials::Renewed } else { Credentials::Withdrawn }))
+    }
+
+    /// Lets both sides of a connection of this endpoint write at any time, and returns the peer's certificates.
+    pub(crate) fn adopt(&self, stream: &mut Stream) -> Option<PeerChain> {
+        let stream: &mut dyn Any = &mut **stream;
+        let stream = stream.downcast_mut::<TlsStream<Coalescing<Stream>>>()?;
+        stream.get_mut().0.stop();
+        PeerChain::of(stream)
+    }
+
+    /// Returns whether one of the current CAs has issued `chain`. That costs a verification only after a CA was removed.
+    pub(crate) fn still_trusts(&self, chain: &mut PeerChain) -> bool {
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let removals = self.removals.get();
+        let Some(own) = current.own.as_ref().filter(|_| chain.removals_seen != removals) else { return true };
+        let (roots, client) = (Arc::clone(&own.authorities), Arc::clone(&current.configs.client));
+        drop(current);
+
+        let is_trusted = chain.is_issued_by(&roots, client.crypto_provider(), now());
+        if is_trusted {
+            chain.removals_seen = removals;
+        }
+        is_trusted
     }
 
     pub(crate) fn is_watched(&self) -> bool {

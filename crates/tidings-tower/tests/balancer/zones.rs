@@ -38,7 +38,10 @@ fn near_servers_share_the_calls_even_in_a_burst() {
 #[test]
 fn crowded_near_server_yields_to_another_near_one() {
     let mut sim = Sim::new(1);
-    let site = Rc::new(in_zones(&mut sim, ["near", "near", "far", "far", "far", "far"]));
+    // If these idle servers counted for the mean, the healthy near one would look crowded too.
+    let mut zones = ["far"; 12];
+    zones[..2].fill("near");
+    let site = Rc::new(in_zones(&mut sim, zones));
     site.servers[0].lock().mode = Mode::Busy { workers: 1, errors: 0 };
     assert_eq!(load(&mut sim, &site, 3_000, 100), 0);
     let shares = site.take_shares();

@@ -222,18 +222,26 @@ fn a_node_does_not_start_outside_a_simulation() {
 fn stream_has_the_traits_of_tokio() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    let mut hosts = Hosts::start(simulation(1), |builder| builder);
-    let (a, b) = (hosts.node("a"), hosts.node("b"));
-    let mut listener = b.listen("echo").unwrap();
-    hosts.sim.client("test", async move {
-        let mut dialled = a.connect(&b.id(), "echo").await?;
-        let mut accepted = listener.accept().await.unwrap();
-        dialled.write_all(&[7; 100_000]).await?;
-        dialled.shutdown().await?;
+    let mut sim = simulation(1).simulation_duration(MINUTE).build();
+    sim.host("server", async || {
+        let node = Cluster::builder("server").listen("server:7000").start().await?;
+        let mut stream = node.listen("echo")?.accept().await.unwrap();
         let mut received = Vec::new();
-        accepted.read_to_end(&mut received).await?;
-        assert!(received == [7; 100_000]);
+        stream.read_to_end(&mut received).await?;
+        stream.write_all(&received).await?;
+        stream.shutdown().await?;
+        pending().await
+    });
+    sim.client("client", async {
+        let node = Cluster::builder("client").listen("client:7000").seed("server:7000").start().await?;
+        node.wait_for_members(2, MINUTE).await?;
+        let mut stream = node.connect(&node.member("server").unwrap().id, "echo").await?;
+        stream.write_all(&[7; 100_000]).await?;
+        stream.shutdown().await?;
+        let mut echo = Vec::new();
+        stream.read_to_end(&mut echo).await?;
+        assert!(echo == [7; 100_000]);
         Ok(())
     });
-    hosts.sim.run().unwrap();
+    sim.run().unwrap();
 }

@@ -106,7 +106,8 @@ struct Guard {
 
 impl Guard {
     async fn check_regularly(&mut self, shared: &Shared) {
-        loop {
+        // Once the node has stopped, the wait below returns at once.
+        while !shared.lifecycle.cancelled.is_raised() {
             let (doubt, opened) = (shared.streams.doubt.listen(), self.table.opened.listen());
             self.streams.append(&mut self.table.lock().unguarded);
             if self.streams.is_empty() {

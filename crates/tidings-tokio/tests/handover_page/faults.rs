@@ -133,19 +133,34 @@ fn check(sim: &mut Sim, record: &RefCell<Record>, after: &str) {
     record.is_paused = false;
 }
 
+fn start(sim: &mut Sim) -> Rc<RefCell<Record>> {
+    let record = Rc::<RefCell<Record>>::default();
+    for name in CLIENTS {
+        let record = Rc::clone(&record);
+        sim.host(name, move || client(name, Rc::clone(&record)));
+    }
+    SERVERS.into_iter().for_each(|name| sim.stopped_host(name, move || server(name)));
+    SERVERS[..4].iter().for_each(|name| sim.restart(name));
+    sim.run_for(15 * SECOND);
+    record
+}
+
+#[test]
+fn write_beside_a_lone_server_is_refused_and_so_not_lost_with_it() {
+    let mut sim = Sim::new(1);
+    let record = start(&mut sim);
+    sim.partition(["a1", "a-client"], ["a2", "b1", "b2", "b-client"]);
+    sim.run_for(MINUTE);
+    sim.crash("a1");
+    sim.heal();
+    check(&mut sim, &record, "a lone server's crash");
+}
+
 #[test]
 fn no_acknowledged_write_is_lost() {
     let seeds = env::var("HANDOVER_SEEDS").map_or(2, |seeds| seeds.parse().expect("HANDOVER_SEEDS is a number"));
     each_seed(0..seeds, |sim| {
-        let record = Rc::<RefCell<Record>>::default();
-        for name in CLIENTS {
-            let record = Rc::clone(&record);
-            sim.host(name, move || client(name, Rc::clone(&record)));
-        }
-        SERVERS.into_iter().for_each(|name| sim.stopped_host(name, move || server(name)));
-        SERVERS[..4].iter().for_each(|name| sim.restart(name));
-        sim.run_for(15 * SECOND);
-
+        let record = start(sim);
         let mut phases: Vec<(_, fn(&mut Sim))> =
             vec![("a deploy", deploy), ("scaling", scale), ("a zone's loss", lose_zone), ("a partition", partition)];
         while !phases.is_empty() {

@@ -3,5 +3,6 @@
 
 pub mod retry;
 pub mod served_by;
+pub mod streams;
 pub mod tls;
 pub mod web;

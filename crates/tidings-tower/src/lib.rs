@@ -4,6 +4,9 @@
 //! tidings-services offer. With tonic, enable the feature `tonic` instead, and call `Balancer::grpc`. The README has
 //! complete servers and clients.
 //!
+//! With the feature `streams`, `stream_connector` and `stream_incoming` run tonic over streams between members, so that it
+//! needs no port or certificates of its own.
+//!
 //! For a balancer of your own, `discover_service` reports the instances as they come and go.
 //!
 //! [`discover()`] turns the stream of [`Cluster::changes`](tidings_driver::Cluster::changes) into a `Discover` of tower,
@@ -31,6 +34,8 @@
 mod balancer;
 #[cfg(feature = "services")]
 mod service;
+#[cfg(feature = "streams")]
+mod streams;
 
 use std::convert::Infallible;
 use std::fmt;
@@ -48,6 +53,8 @@ pub use self::balancer::grpc::Grpc;
 pub use self::balancer::{Balancer, error::CallError, protocol::Opaque};
 #[cfg(feature = "services")]
 pub use self::service::{DiscoverService, discover_service};
+#[cfg(feature = "streams")]
+pub use self::streams::{stream_connector, stream_incoming};
 
 /// Makes a service for each member of `changes`, keyed by the member's name.
 ///

@@ -14,8 +14,6 @@ use std::{env, io, process};
 use tidings_examples::sharded::{self, Client};
 use tidings_tokio::Cluster;
 use tokio::io::{AsyncBufReadExt, BufReader, stdin};
-use tonic::transport::Endpoint;
-use tonic::transport::server::TcpIncoming;
 use tower::BoxError;
 
 const CLUSTER: &str = "sharded";
@@ -36,17 +34,15 @@ async fn serve(name: &str, listen: &str, seeds: &[String]) -> Result<(), BoxErro
     if let Ok(zone) = env::var("ZONE") {
         cluster.set("zone", zone)?;
     }
-    let incoming = TcpIncoming::bind((cluster.local_addr().ip(), 0).into())?.with_nodelay(Some(true));
-    let address = incoming.local_addr()?.to_string();
-    println!("event=ready gossip={} grpc={address}", cluster.local_addr());
-    sharded::serve(cluster, address, incoming, Endpoint::connect_lazy, stop).await
+    println!("event=ready gossip={}", cluster.local_addr());
+    sharded::serve(cluster, stop).await
 }
 
 async fn client(seeds: &[String]) -> Result<(), BoxError> {
     let cluster =
         Cluster::builder(format!("client-{}", process::id())).cluster_id(CLUSTER).seeds(seeds).start().await?;
     cluster.wait_until_synced(Duration::from_secs(30)).await?;
-    let client = Client::new(&cluster, Endpoint::connect_lazy);
+    let client = Client::new(&cluster);
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {
         let answer = match line.split_once(' ') {

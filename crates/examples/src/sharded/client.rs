@@ -6,33 +6,30 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::try_join_all;
 use tidings_driver::core::NodeId;
-use tidings_driver::{Cluster, Member, Placement, Runtime};
+use tidings_driver::{AnyCluster, Cluster, Member, Placement, Runtime};
 use tidings_services::{Service, Services};
+use tidings_tower::stream_connector;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
+use super::SERVICE;
 use super::rpc::store_client::StoreClient;
 use super::rpc::{Entries, Entry};
-use super::{ADDRESS, SERVICE};
-use crate::Connect;
 
 const COPIES: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The servers that accept calls, with a gRPC client for each.
 pub(super) struct Servers {
+    node: AnyCluster,
     service: Service,
-    connect: Connect,
-    by_name: Mutex<BTreeMap<String, (Identity, StoreClient<Channel>)>>,
+    by_name: Mutex<BTreeMap<String, (NodeId, StoreClient<Channel>)>>,
 }
 
-/// What changes when a server restarts or moves.
-type Identity = (NodeId, Option<String>);
-
 impl Servers {
-    pub(super) fn new(services: &Services, connect: Connect) -> Arc<Servers> {
-        let service = services.find(SERVICE).expect("the name is valid");
-        Arc::new(Servers { service, connect, by_name: Mutex::default() })
+    pub(super) fn new<R: Runtime>(cluster: &Cluster<R>) -> Arc<Servers> {
+        let service = Services::new(cluster).find(SERVICE).expect("the name is valid");
+        Arc::new(Servers { node: cluster.to_any(), service, by_name: Mutex::default() })
     }
 
     /// The rule by which all servers and clients place keys.
@@ -41,33 +38,31 @@ impl Servers {
     }
 
     pub(super) async fn put(&self, server: &Member, entries: Vec<Entry>) -> Result<(), Status> {
-        in_time(self.client(server)?.put(Entries { entries })).await
+        in_time(self.client(server).put(Entries { entries })).await
     }
 
     async fn get(&self, server: &Member, key: &str) -> Result<Entry, Status> {
-        in_time(self.client(server)?.get(key.to_owned())).await
+        in_time(self.client(server).get(key.to_owned())).await
     }
 
     /// Connects at the first call to a process, and then lets go of the servers that are gone.
-    fn client(&self, server: &Member) -> Result<StoreClient<Channel>, Status> {
-        let identity = (server.id.clone(), server.get(ADDRESS).map(str::to_owned));
+    fn client(&self, server: &Member) -> StoreClient<Channel> {
         let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, client)) = by_name.get(server.name()).filter(|(known, _)| *known == identity) {
-            return Ok(client.clone());
+        if let Some((_, client)) = by_name.get(server.name()).filter(|(known, _)| *known == server.id) {
+            return client.clone();
         }
 
-        let endpoint = endpoint(server).ok_or_else(|| Status::unavailable("the server's address is invalid"))?;
-        let (client, listed) = (StoreClient::new((self.connect)(&endpoint)), self.service.load());
-        by_name.retain(|name, _| listed.iter().any(|instance| instance.member() == name));
-        by_name.insert(server.name().to_owned(), (identity, client.clone()));
-        Ok(client)
-    }
-}
+        let connector = stream_connector(&self.node, server.name(), SERVICE);
+        // Without pings, a connection that a short partition has broken is never replaced.
+        let endpoint =
+            Endpoint::from_static("http://store").http2_keep_alive_interval(TIMEOUT).keep_alive_timeout(TIMEOUT);
+        let client = StoreClient::new(endpoint.connect_timeout(TIMEOUT).connect_with_connector_lazy(connector));
 
-fn endpoint(member: &Member) -> Option<Endpoint> {
-    let endpoint = Endpoint::from_shared(format!("http://{}", member.get(ADDRESS)?)).ok()?;
-    // Without pings, a connection that a partition has broken is never replaced.
-    Some(endpoint.connect_timeout(TIMEOUT).http2_keep_alive_interval(TIMEOUT).keep_alive_timeout(TIMEOUT))
+        let listed = self.service.load();
+        by_name.retain(|name, _| listed.iter().any(|instance| instance.member() == name));
+        by_name.insert(server.name().to_owned(), (server.id.clone(), client.clone()));
+        client
+    }
 }
 
 async fn in_time<T>(call: impl Future<Output = tonic::Result<tonic::Response<T>>>) -> Result<T, Status> {
@@ -84,8 +79,8 @@ pub struct Client {
 
 impl Client {
     /// Creates a client for the servers in `cluster`.
-    pub fn new<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> Client {
-        Client { servers: Servers::new(&Services::new(cluster), connect), clock: R::wall_clock }
+    pub fn new<R: Runtime>(cluster: &Cluster<R>) -> Client {
+        Client { servers: Servers::new(cluster), clock: R::wall_clock }
     }
 
     /// Waits until exactly `count` servers accept calls, or the node has stopped.

@@ -1,17 +1,14 @@
 //! The store's server. It holds keys, copies them to their owners, and drains before it leaves.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::Stream;
 use tidings_driver::{Cluster, Rebalancer, Runtime};
 use tidings_services::Services;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tidings_tower::stream_incoming;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Server;
-use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status};
 use tower::BoxError;
 
@@ -19,23 +16,16 @@ use super::SERVICE;
 use super::client::Servers;
 use super::rpc::store_server::{Store, StoreServer};
 use super::rpc::{Entries, Entry};
-use crate::Connect;
 
 const BATCH: usize = 500;
 const PAUSE: Duration = Duration::from_millis(100);
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Serves `incoming` and offers `address` to clients. When `stop` completes, drains and leaves the cluster.
-pub async fn serve<R: Runtime>(
-    cluster: Cluster<R>,
-    address: String,
-    incoming: impl Stream<Item = io::Result<impl AsyncRead + AsyncWrite + Connected + Send + Unpin + 'static>>,
-    connect: Connect,
-    stop: impl Future<Output = ()>,
-) -> Result<(), BoxError> {
-    let (shard, services) = (Shard::new(), Services::new(&cluster));
-    let servers = Servers::new(&services, connect);
-    let offer = services.offer(SERVICE, address)?;
+/// Offers the store to the members of `cluster`. When `stop` completes, drains and leaves the cluster.
+pub async fn serve<R: Runtime>(cluster: Cluster<R>, stop: impl Future<Output = ()>) -> Result<(), BoxError> {
+    let (shard, servers) = (Shard::new(), Servers::new(&cluster));
+    let incoming = stream_incoming(cluster.listen(SERVICE)?);
+    let offer = Services::new(&cluster).offer(SERVICE, cluster.local_addr())?;
 
     // 1. Serve until the others know that this server drains.
     let drained = async {

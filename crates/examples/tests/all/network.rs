@@ -12,12 +12,7 @@ use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint, Uri};
 use turmoil::net::{TcpListener, TcpStream};
 
-/// Creates a lazy tonic channel that connects through turmoil.
-pub(crate) fn connect(endpoint: &Endpoint) -> Channel {
-    endpoint.connect_with_connector_lazy(tower::service_fn(open))
-}
-
-/// Like [`connect`], but connects at once, as a balancer needs.
+/// Creates a tonic channel that connects through turmoil.
 pub(crate) async fn dial(endpoint: Endpoint) -> Result<Channel, tonic::transport::Error> {
     endpoint.connect_with_connector(tower::service_fn(open)).await
 }

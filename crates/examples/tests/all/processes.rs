@@ -14,7 +14,6 @@ use tidings_harness::Running;
 use tidings_tokio::Cluster;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::Endpoint;
 
 use crate::load::Load;
 
@@ -41,7 +40,7 @@ fn terminate(server: &mut Running) {
 #[tokio::test(flavor = "multi_thread")]
 async fn store_survives_rolling_restarts_and_recovers_from_kills() {
     let cluster = Cluster::builder("client").cluster_id("sharded").start().await.unwrap();
-    let client = Client::new(&cluster, Endpoint::connect_lazy);
+    let client = Client::new(&cluster);
     let serving = async |count| timeout(PATIENCE, client.wait_for_servers(count)).await.expect("the servers");
     let mut servers = SERVERS.map(|name| start(name, &cluster));
     serving(4).await;
@@ -80,7 +79,7 @@ async fn store_survives_rolling_restarts_and_recovers_from_kills() {
 async fn client_answers_input_that_waits_at_its_start() {
     let seed = Cluster::builder("seed").cluster_id("sharded").start().await.unwrap();
     let _servers = ["a", "b"].map(|name| start(name, &seed));
-    timeout(PATIENCE, Client::new(&seed, Endpoint::connect_lazy).wait_for_servers(2)).await.expect("the servers");
+    timeout(PATIENCE, Client::new(&seed).wait_for_servers(2)).await.expect("the servers");
 
     let mut command = Command::new(env!("CARGO_BIN_EXE_sharded"));
     command.args(["client", &seed.local_addr().to_string()]).stdin(Stdio::piped()).stdout(Stdio::piped());

@@ -31,6 +31,7 @@ fn readme_prints_the_whole_program_and_the_recipes() {
         include_str!("../../greeter/src/stop.rs"),
         include_str!("../../src/recipes/retry.rs"),
         include_str!("../../src/recipes/served_by.rs"),
+        include_str!("../../src/recipes/streams.rs"),
         include_str!("../../src/recipes/tls.rs"),
         include_str!("../../src/recipes/web.rs"),
     ] {

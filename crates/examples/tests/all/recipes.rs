@@ -12,10 +12,10 @@ use http::{StatusCode, Uri};
 use tidings_examples::balanced::dial;
 use tidings_examples::balanced::rpc::greeter_client::GreeterClient;
 use tidings_examples::balanced::rpc::greeter_server::{Greeter, GreeterServer};
-use tidings_examples::recipes::{retry, served_by, tls, web};
+use tidings_examples::recipes::{retry, served_by, streams, tls, web};
 use tidings_services::{Instance, Offer, Service, Services};
-use tidings_tokio::Cluster;
-use tidings_tower::Balancer;
+use tidings_tokio::{Cluster, NodeId};
+use tidings_tower::{Balancer, stream_incoming};
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 use tonic::transport::server::TcpIncoming;
@@ -177,4 +177,44 @@ async fn reqwest_avoids_a_closed_port_and_a_broken_server() {
         streak == 10
     })
     .await;
+}
+
+/// Answers with the names of its member and of its caller.
+struct Witness(String);
+
+#[tonic::async_trait]
+impl Greeter for Witness {
+    async fn greet(&self, request: Request<String>) -> Result<Response<String>, Status> {
+        let caller = request.extensions().get::<NodeId>().map(NodeId::name);
+        Ok(Response::new(format!("{} greets {}", self.0, caller.unwrap_or("nobody"))))
+    }
+}
+
+#[tokio::test]
+async fn balancer_calls_through_streams_and_follows_a_restart() {
+    let node = Cluster::builder("client").cluster_id("recipe-streams").start().await.unwrap();
+    let serve = async |name: &str| {
+        let server = Cluster::builder(name).cluster_id("recipe-streams").seed(node.local_addr()).start().await.unwrap();
+        let (offer, listener) = streams::offer(&server).unwrap();
+        let service = GreeterServer::new(Witness(name.to_owned()));
+        tokio::spawn(Server::builder().serve_with_incoming(service, stream_incoming(listener)));
+        (server, offer)
+    };
+    let client = GreeterClient::new(streams::balancer(&node, Services::new(&node).find("greeter").unwrap()));
+    let hear = async |greeting: &str| {
+        let heard = async {
+            while !client.clone().greet(String::new()).await.is_ok_and(|answer| answer.get_ref() == greeting) {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(PATIENCE, heard).await.expect(greeting);
+    };
+
+    let (one, _two) = (serve("one").await, serve("two").await);
+    hear("one greets client").await;
+    hear("two greets client").await;
+
+    one.0.leave().await;
+    let _one = serve("one").await;
+    hear("one greets client").await;
 }

@@ -11,7 +11,6 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use crate::load::Load;
-use crate::network::{Listener, connect};
 
 const SERVERS: [&str; 4] = ["a", "b", "c", "d"];
 const SEEDS: [&str; 2] = ["a:7000", "b:7000"];
@@ -35,8 +34,7 @@ impl Control {
 
 async fn server(name: &'static str, stop: oneshot::Receiver<()>) -> turmoil::Result {
     let cluster = Cluster::builder(name).listen(format!("{name}:7000")).seeds(SEEDS).start().await?;
-    let (incoming, stop) = (Listener::bind(50051).await?.incoming(), async { _ = stop.await });
-    sharded::serve(cluster, format!("{name}:50051"), incoming, connect, stop).await.map_err(|error| error as _)
+    sharded::serve(cluster, async { _ = stop.await }).await.map_err(|error| error as _)
 }
 
 /// Starts the servers, then runs `test` with a client that has discovered all of them.
@@ -56,7 +54,7 @@ fn run(test: impl AsyncFnOnce(Client, Control) + 'static) {
     let for_test = control.clone();
     sim.client("client", async move {
         let cluster = Cluster::builder("client").listen("client:7000").seeds(SEEDS).start().await?;
-        let client = Client::new(&cluster, connect);
+        let client = Client::new(&cluster);
         client.wait_for_servers(SERVERS.len()).await;
         test(client, for_test).await;
         Ok(())

@@ -20,8 +20,8 @@ pub use crate::builder::mistakes::{foreign_address, unfilled};
 pub use crate::builder::options::Options;
 pub use crate::builder::start::{Unstarted, check_addresses, check_quietly};
 pub use crate::cluster::internal::{
-    dismiss, identity, is_fetched, may_be_cut_off, may_have_outdated_key, misses_members, missing_members, notices,
-    own_lifetimes, publish_agent_report, refuse_direct_messages, refused_names, tcp_failure,
+    dismiss, has_fetched_ended, identity, is_fetched, may_be_cut_off, may_have_outdated_key, misses_members,
+    missing_members, notices, own_lifetimes, publish_agent_report, refuse_direct_messages, refused_names, tcp_failure,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use crate::encryption::tls::pem::{Purpose, authorities_in};

@@ -72,6 +72,12 @@ pub fn missing_members<R>(cluster: &Cluster<R>) -> Vec<RememberedMember> {
     cluster.shared().read(|node, now| node.missing_members(now))
 }
 
+/// Whether [`Cluster::wait_for_ended_members`] would return at once. Each new member ends that until it has been asked.
+#[must_use]
+pub fn has_fetched_ended<R>(cluster: &Cluster<R>) -> bool {
+    cluster.shared().read(|node, _| node.has_fetched_ended())
+}
+
 /// Whether a member of the previous run is not listed, even if it may still answer.
 #[must_use]
 pub fn misses_members<R>(cluster: &Cluster<R>) -> bool {

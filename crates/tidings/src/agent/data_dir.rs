@@ -202,7 +202,7 @@ fn listed(own: Vec<Aside>, shared: Lost) -> SetAside {
 
 impl Recovery for DataDir {
     fn list(&self) -> SetAside {
-        listed(self.keys.set_aside(), self.map.as_ref().map(|map| Arc::unwrap_or_clone(map.lost())).unwrap_or_default())
+        listed(self.keys.set_aside(), self.map.as_ref().map(|map| map.lost()).unwrap_or_default())
     }
 
     fn decide(self: Arc<Self>, decision: Decision) -> Boxed<Result<SetAside, String>> {

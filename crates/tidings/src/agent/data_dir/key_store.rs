@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use tidings_http::internal::Problem;
+use tidings_tokio::internal::has_fetched_ended;
 use tidings_tokio::{Cluster, Lifetime};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
@@ -55,6 +56,8 @@ struct Memory {
     waiting: BTreeMap<String, usize>,
     /// The keys of which the file may hold a write that was refused.
     in_doubt: BTreeSet<String>,
+    /// Whether the node has learned of the cluster's members, including those that are stopped.
+    knows_members: bool,
 }
 
 impl Memory {
@@ -70,6 +73,7 @@ impl Memory {
 
     /// Drops the keys of other directories whose agents turn out to be other members, and so no earlier runs of this one.
     fn drop_others_keys(&mut self, cluster: &Cluster) {
+        self.knows_members = self.knows_members || has_fetched_ended(cluster);
         let own = cluster.id();
         let is_other = |name: &str| cluster.member(name).is_some_and(|it| it.address() != own.gossip_advertise_addr());
         let mut others = BTreeSet::from_iter(self.aside.iter().map(|(_, write)| &write.why));
@@ -84,7 +88,7 @@ impl KeyStore {
         let LoadedKeys { file, owner, recorder, table, aside } = loaded;
         resume_lifetimes(&table, &publisher);
 
-        let memory = Memory { table, aside, waiting: BTreeMap::new(), in_doubt: BTreeSet::new() };
+        let memory = Memory { table, aside, waiting: BTreeMap::new(), in_doubt: BTreeSet::new(), knows_members: false };
         let shared = Arc::new(Shared { publisher, memory: memory.into(), health: Health::of_own_keys() });
         let queue = writer::spawn("own-keys", KeyThread::new(Arc::clone(&shared), file, owner, recorder))?;
         Ok(KeyStore { shared, queue })
@@ -186,12 +190,13 @@ impl KeyStore {
 
     /// Visits the writes that are set aside. Whether those of other directories count is known only in the cluster.
     fn undecided<T>(&self, choose: impl Fn(&str, &OldWrite, &Table) -> Option<T>) -> Vec<T> {
-        let cluster = &self.shared.publisher.cluster;
-        let is_synced = cluster.is_synced();
         let mut memory = lock(&self.shared.memory);
-        memory.drop_others_keys(cluster);
+        memory.drop_others_keys(&self.shared.publisher.cluster);
 
-        let known = memory.aside.iter().filter(|(_, it)| is_synced || !matches!(it.why, Reason::OtherDirectory { .. }));
+        let known = memory
+            .aside
+            .iter()
+            .filter(|(_, it)| memory.knows_members || !matches!(it.why, Reason::OtherDirectory { .. }));
         known.filter_map(|(key, write)| choose(key, write, &memory.table)).collect()
     }
 }

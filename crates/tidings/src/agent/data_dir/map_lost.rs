@@ -42,18 +42,8 @@ impl MapFile {
         self.row(&Section::Map, &entry.key)
     }
 
-    /// Returns whether the operator has to decide on a row. A later write ends that, unless its writer may never have known
-    /// of the row.
     fn is_lacking(&self, reason: &Reason, entry: &SharedEntry) -> bool {
-        let present = self.in_map(entry);
-        let is_later = present.is_none_or(|it| it.stamp < entry.stamp);
-        let differs = present.and_then(|it| it.value.as_ref()) != entry.value.as_ref();
-        match reason {
-            Reason::MayBeDeleted | Reason::FormerId { .. } => entry.value.is_some() && is_later,
-            Reason::OtherDirectory { .. } | Reason::FormerName { .. } => differs && is_later,
-            Reason::OtherCluster { .. } => differs && (entry.value.is_some() || is_later),
-            Reason::WrittenAlone => differs,
-        }
+        is_lacking(reason, entry.value.as_deref(), entry.stamp, self.in_map(entry))
     }
 
     fn lacking(&self) -> impl Iterator<Item = (&Reason, &SharedEntry)> {
@@ -122,6 +112,19 @@ impl MapFile {
         for (reason, key) in Vec::from_iter(unwanted.map(|(reason, entry)| (reason.clone(), Arc::clone(&entry.key)))) {
             self.stage(Section::Aside(reason.into()), key, None);
         }
+    }
+}
+
+/// Returns whether the operator has to decide on a write, if the map has the `present` entry. A later write ends that, unless
+/// its writer may never have known of this one.
+pub(super) fn is_lacking(reason: &Reason, value: Option<&str>, stamp: u64, present: Option<&SharedEntry>) -> bool {
+    let is_later = present.is_none_or(|it| it.stamp < stamp);
+    let differs = present.and_then(|it| it.value.as_deref()) != value;
+    match reason {
+        Reason::MayBeDeleted | Reason::FormerId { .. } => value.is_some() && is_later,
+        Reason::OtherDirectory { .. } | Reason::FormerName { .. } => differs && is_later,
+        Reason::OtherCluster { .. } => differs && (value.is_some() || is_later),
+        Reason::WrittenAlone => differs,
     }
 }
 

@@ -25,6 +25,7 @@ use tokio::time::sleep;
 pub(super) use self::loaded::{FOREIGN, LoadedMap};
 use self::thread::{MapThread, Request};
 use super::health::Health;
+use super::map_lost::is_lacking;
 use super::map_withheld::Withheld;
 use super::set_aside::{self, Aside};
 use super::writer::{self, MAX_PAUSE, SYNC_INTERVAL};
@@ -47,7 +48,7 @@ struct Status {
     withheld: Withheld,
     /// Whether the agent has decided on the stored keys that the map has taken for another cluster's.
     has_decided: AtomicBool,
-    lost: Mutex<Arc<Lost>>,
+    lost: Mutex<Lost>,
 }
 
 /// What the file has and the map lacks.
@@ -78,8 +79,14 @@ impl MapStore {
         &self.status.health
     }
 
-    pub(super) fn lost(&self) -> Arc<Lost> {
-        Arc::clone(&lock(&self.status.lost))
+    /// The thread follows the map only after a pause and a commit, so this leaves out what peers have supplied since.
+    pub(super) fn lost(&self) -> Lost {
+        let mut lost = lock(&self.status.lost).clone();
+        if self.map.is_open() {
+            lost.writes
+                .retain(|it| is_lacking(&it.reason, it.value.as_deref(), it.stamp, self.map.entry(&it.key).as_ref()));
+        }
+        lost
     }
 
     pub(super) fn notices(&self) -> Vec<Warning> {
@@ -131,7 +138,7 @@ impl SharedStore for MapStore {
     fn stale_obstacle(&self) -> Option<&'static str> {
         if self.status.withheld.is_set() {
             Some("its seeds or its name are new, so it withholds its stored keys until it has reached a cluster")
-        } else if is_map_held(&self.map) || self.lost().unreadable.is_some() {
+        } else if is_map_held(&self.map) || lock(&self.status.lost).unreadable.is_some() {
             Some("it cannot use all of its stored keys, so it gives no stale answer; its log says why")
         } else {
             None

@@ -108,7 +108,7 @@ impl MapThread {
         news.for_each(|reason| {
             warn!("this agent has set aside shared keys: {reason}; 'tidings status' says what to do")
         });
-        *lock(&self.loaded.status.lost) = Arc::new(lost);
+        *lock(&self.loaded.status.lost) = lost;
     }
 
     fn stage_and_commit(&mut self) -> Result<(), String> {

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 
-use super::site::{install, restart_agents, start_agent, start_service};
+use super::site::{DOWNTIME, install, start_agent, start_service};
+use crate::agent::DEADLINE;
 use crate::host::at_switch;
 use crate::passed;
 
@@ -15,24 +16,29 @@ const CLIENT: usize = 1;
 const QUERY: &str = "dig @127.0.0.1 -p 8600 +short orders.service.tidings SRV | wc -l";
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Adds a second instance, and 300 values of 1 kB.
-const MORE_KEYS: &str = r#"
+const SECOND_INSTANCE: &str = r#"
     cd /etc/tidings/agent.d
     sed 's|service.orders|agent.instance.orders/second|; s|{ip}:8080"|{ip}:8081"|' orders.toml >second.toml
-    { echo '[key_values]'; for n in $(seq 300); do printf 'large-%s = "%01000d"\n' "$n" 0; done; } >large.toml
 "#;
+/// Flags for 300 values of 1 kB, which do not fit into the settings files. They are published before the checks' keys.
+const LARGE_KEYS: &str = r#"$(for n in $(seq 300); do printf ' --set large-%s=%01000d' "$n" 0; done)"#;
 
 pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     let (hosts, _) = install(program, folder, 3, CLIENT)?;
     let client = &hosts[CLIENT];
-    hosts[0].run(MORE_KEYS)?;
+    hosts[0].run(SECOND_INSTANCE)?;
     let _service = start_service(&hosts[0])?;
-    let mut agents = hosts.iter().map(start_agent).collect::<Result<Vec<_>>>()?;
+    let command = format!("{} {LARGE_KEYS}", hosts[0].unit_command("tidings.service", "ExecStart")?);
+    let mut large = hosts[0].spawn("agent", &command)?;
+    let _others = hosts[1..].iter().map(start_agent).collect::<Result<Vec<_>>>()?;
     client.wait_for_output(QUERY, "2")?;
     thread::sleep(Duration::from_secs(15));
 
     at_switch("for n in 2 3; do tc qdisc add dev port$n root tbf rate 100kbit burst 4kb latency 400ms; done")?;
-    restart_agents(&hosts, &mut agents, &[0], Signal::TERM)?;
+    large.signal(Signal::TERM)?;
+    large.wait(DEADLINE)?;
+    thread::sleep(DOWNTIME);
+    let _restarted = hosts[0].spawn("agent", &command)?;
     let began = Instant::now();
     while !client.run("tidings services orders --json")?.contains(r#""serving":2"#) {
         ensure!(client.run(QUERY)?.trim() == "2", "DNS has lost the instances after {:.0?}", began.elapsed());

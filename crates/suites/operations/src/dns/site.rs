@@ -25,7 +25,7 @@ pub(super) const STATS_PORT: u16 = 8404;
 
 const SWITCH_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 254);
 /// As `RestartSec` in the systemd unit.
-const DOWNTIME: Duration = Duration::from_secs(2);
+pub(super) const DOWNTIME: Duration = Duration::from_secs(2);
 
 /// The service is an HAProxy too. It answers with the address at which it was called.
 const SERVICE: &str = "

@@ -33,11 +33,11 @@ fn waits_for_status(agent: &Agent, words: &str) -> String {
 #[ignore = "runs alone"]
 fn host_with_too_many_services_loses_only_its_own() {
     for count in [900, 1_100, 8_000] {
-        let folder = tempfile::tempdir().unwrap();
-        let settings = write(&folder, "agent.toml", &key_values("service.job-", count, "127.0.0.1:81"));
+        // So many do not fit into a settings file.
+        let flags = Vec::from_iter((0..count).map(|number| format!("--set=service.job-{number}=127.0.0.1:81")));
         let shop = Agent::start("shop", &[&DNS[..], &["--set", "service.orders=127.0.0.1:80"]].concat());
         eventually("orders", || (code_for(&shop, "orders") == NoError).then_some(()));
-        let _faulty = Agent::joining("faulty", &shop, &["--config", &settings]);
+        let _faulty = Agent::joining("faulty", &shop, &Vec::from_iter(flags.iter().map(String::as_str)));
         eventually("the last key", || {
             assert_eq!(code_for(&shop, "orders"), NoError);
             let path = format!("/v1/nodes/faulty/keys/service.job-{}", count - 1);
@@ -193,7 +193,7 @@ fn huge_settings_file_is_refused_at_once_and_a_full_one_loads() {
         ("", "[", "line 1,"),
         ("seeds = [", "{a=1},", "unclosed array"),
     ] {
-        for (bytes, words) in [(16_000_000, "too large"), (1_000_000, words)] {
+        for (bytes, words) in [(16_000_000, "too large"), (131_000, words)] {
             write(&folder, "agent.toml", &(head.to_owned() + &unit.repeat(bytes / unit.len())));
             let began = Instant::now();
             agent.run(&["reload", "--settings"]).failed(1, &[words]);
@@ -206,9 +206,9 @@ fn huge_settings_file_is_refused_at_once_and_a_full_one_loads() {
     }
     agent.waits_for("one", "live");
 
-    write(&folder, "agent.toml", &key_values("some.dotted.key-", 8_000, &"v".repeat(100)));
+    write(&folder, "agent.toml", &key_values("some.dotted.key-", 1_000, &"v".repeat(100)));
     let full = Agent::start_by("full", &["--config", &settings], under_1_gb);
-    assert_eq!(full.get("/v1/keys/some.dotted.key-7999")["value"], "v".repeat(100));
+    assert_eq!(full.get("/v1/keys/some.dotted.key-999")["value"], "v".repeat(100));
 }
 
 #[test]

@@ -89,22 +89,19 @@ impl Loaded {
     /// Reads the settings files, if any, then applies variables and flags on top of them.
     pub(crate) fn from(args: &AgentArgs, environment: &Environment) -> Result<Loaded, ConfigError> {
         let mut loaded = Loaded::default();
-        if let Some(path) = main_file(args, environment)? {
-            loaded.add_file(&path)?;
-        }
-        if let Some(directory) = &args.config_dir {
-            loaded.add_directory(directory)?;
-        }
-        loaded.take_rust_log(environment)?;
-        for setting in SETTINGS.iter() {
+        let mut results = Vec::from_iter(main_file(args, environment)?.map(|path| loaded.add_file(&path)));
+        results.extend(args.config_dir.as_ref().map(|directory| loaded.add_directory(directory)));
+        results.push(loaded.take_rust_log(environment));
+        results.extend(SETTINGS.iter().map(|setting| {
             let variable = setting.env();
-            if let Some(text) = environment.get(&variable)? {
-                loaded.put(setting, Given::Text(text), Origin::Environment(variable))?;
-            }
-        }
+            let Some(text) = environment.get(&variable)? else { return Ok(()) };
+            loaded.put(setting, Given::Text(text), Origin::Environment(variable))
+        }));
         for (setting, words) in &args.given {
-            loaded.put(setting, setting.field.of_flag(words), Origin::Flag(setting.flag()))?;
+            results.push(loaded.put(setting, setting.field.of_flag(words), Origin::Flag(setting.flag())));
         }
+        ConfigError::collect(results)?;
+
         let slip = |(variable, meant)| {
             format!("the variable {variable} is not a setting and has no effect; did you mean {meant}?")
         };
@@ -396,14 +393,13 @@ impl Loaded {
 
     /// Parses `text`, the content of the settings file at `path`, and applies its settings.
     pub(crate) fn read_text(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
-        for (setting, mut value) in file::settings(path, text)? {
+        ConfigError::collect(file::settings(path, text)?.into_iter().map(|(setting, mut value)| {
             if let ("key_values", toml::Value::Table(table)) = (setting.name, &mut value) {
                 *table = key_values::flatten(path, table)?;
                 self.doubts.extend(key_values::doubts(path, table));
             }
-            self.put(setting, Given::Toml(&value), Origin::File(path.to_path_buf()))?;
-        }
-        Ok(())
+            self.put(setting, Given::Toml(&value), Origin::File(path.to_path_buf()))
+        }))
     }
 
     fn put(&mut self, setting: &Setting, given: Given<'_>, origin: Origin) -> Result<(), ConfigError> {

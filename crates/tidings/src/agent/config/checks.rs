@@ -7,6 +7,7 @@ use tidings_services::internal::keys::FAILING_PREFIX;
 use tidings_tokio::internal::settings::Value as Plain;
 use toml::{Table, Value};
 
+use super::error::MAX_ERRORS;
 use super::field::{Given, bounded};
 use super::{probe, shown};
 use crate::agent::checks::{Check, IP_PLACEHOLDER};
@@ -37,25 +38,32 @@ pub(super) fn parse(given: Given<'_>) -> Result<Vec<Check>, String> {
         Given::Toml(value) => value.clone(),
         _ => plain(given.value()?.text()?).parse().map_err(|_| WANTED)?,
     };
-    let mut checks = Vec::new();
-    collect("", value.as_table().ok_or(WANTED)?, &mut checks)?;
+    let (mut checks, mut faults) = (Vec::new(), Vec::new());
+    collect("", value.as_table().ok_or(WANTED)?, &mut checks, &mut faults)?;
+    if !faults.is_empty() {
+        return Err(faults[..faults.len().min(MAX_ERRORS)].join("\n"));
+    }
     checks.sort_by(|a, b| a.key.cmp(&b.key));
     Ok(checks)
 }
 
-/// Appends the checks in `table`. Nested tables make dotted keys, so `[checks.service.orders]` needs no quotes.
-fn collect(prefix: &str, table: &Table, checks: &mut Vec<Check>) -> Result<(), String> {
+/// Appends the checks in `table`, and the `faults` of the invalid ones. Nested tables make dotted keys, so
+/// `[checks.service.orders]` needs no quotes.
+fn collect(prefix: &str, table: &Table, checks: &mut Vec<Check>, faults: &mut Vec<String>) -> Result<(), String> {
     for (key, value) in table {
         let key = format!("{prefix}{key}");
         let inner = value.as_table().ok_or(WANTED)?;
         if !inner.is_empty() && inner.values().all(Value::is_table) {
-            collect(&format!("{key}."), inner, checks)?;
+            collect(&format!("{key}."), inner, checks, faults)?;
         } else if checks.iter().any(|check| check.key == key) {
             return Err(format!("{key:?} is given twice, with and without quotes; remove one"));
         } else if checks.len() == MAX_CHECKS {
             return Err(format!("allowed: up to {MAX_CHECKS} checks"));
         } else {
-            checks.push(check(&key, inner).map_err(|advice| format!("in the check {key:?}, {advice}"))?);
+            match check(&key, inner) {
+                Ok(check) => checks.push(check),
+                Err(advice) => faults.push(format!("in the check {key:?}, {advice}")),
+            }
         }
     }
     Ok(())

@@ -28,7 +28,7 @@ impl Loaded {
         };
 
         self.has_directory = true;
-        for path in files {
+        ConfigError::collect(files.into_iter().map(|path| {
             if path.extension().is_some_and(|extension| extension == "toml") {
                 paths::require_regular(&path)?;
                 self.add_file(&path)?;
@@ -36,8 +36,8 @@ impl Loaded {
                 let path = path.display();
                 self.doubts.push(format!("--config-dir: {path} is skipped; only files that end in .toml are read"));
             }
-        }
-        Ok(())
+            Ok(())
+        }))
     }
 
     /// Reads a settings file. Its checks and key-values join those of earlier files; its other settings override theirs.

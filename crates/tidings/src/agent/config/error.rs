@@ -26,6 +26,23 @@ pub(crate) enum ConfigError {
     Part { subject: String, source: SetError },
     /// A required setting is missing.
     Missing { name: &'static str, advice: String },
+    /// Two or more of the others.
+    Several(Vec<ConfigError>),
+}
+
+/// The most errors to report at once.
+pub(super) const MAX_ERRORS: usize = 32;
+
+impl ConfigError {
+    /// Goes on after an error, so that one run names all that has to be corrected.
+    pub(super) fn collect(results: impl IntoIterator<Item = Result<(), ConfigError>>) -> Result<(), ConfigError> {
+        let errors = results.into_iter().filter_map(Result::err).flat_map(|error| match error {
+            ConfigError::Several(errors) => errors,
+            error => vec![error],
+        });
+        let mut errors = Vec::from_iter(errors.take(MAX_ERRORS));
+        if errors.len() > 1 { Err(ConfigError::Several(errors)) } else { errors.pop().map_or(Ok(()), Err) }
+    }
 }
 
 impl fmt::Display for ConfigError {
@@ -51,6 +68,9 @@ impl fmt::Display for ConfigError {
             ConfigError::Variable(error) => error.fmt(f),
             ConfigError::Part { subject, source } => write!(f, "{subject}: {source}"),
             ConfigError::Missing { name, advice } => write!(f, "{name}: not set; {advice}"),
+            ConfigError::Several(errors) => {
+                f.write_str(&Vec::from_iter(errors.iter().map(ToString::to_string)).join("\n"))
+            }
         }
     }
 }

@@ -44,6 +44,20 @@ fn advertised_address_needs_more_than_loopback() {
 }
 
 #[test]
+fn each_invalid_value_is_named_at_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let check = |key: &str| format!("[checks.{key}]\nvalue = 'yes'\ntcp = '127.0.0.1:1'\ntimeout = '1,500ms'\n");
+    let main = format!("gossip_interval = '1,5s'\nleave_timeout = '2,5s'\n{}{}", check("first"), check("second"));
+    fs::write(folder.path().join("a.toml"), main).unwrap();
+    fs::write(folder.path().join("b.toml"), "shutdown_timeout = '3,5s'").unwrap();
+
+    let flags = ["agent", "--print-config", "--config-dir", folder.path().to_str().unwrap()];
+    let words =
+        ["gossip_interval", "leave_timeout", "\"first\"", "\"second\"", "shutdown_timeout", "TIDINGS_CONNECT_TIMEOUT"];
+    with_input(crate::support::command(&flags, &[("TIDINGS_CONNECT_TIMEOUT", "4,5s")]), b"").failed(2, &words);
+}
+
+#[test]
 fn hosts_are_checked_with_and_without_a_port() {
     is_refused(&["--seed", "dns+node1:7000"], &["--seed is \"dns+node1:7000\"", "dnssrv+NAME"]);
     is_refused(&["--advertise", "$(POD_IP):7000"], &["--advertise is \"$(POD_IP):7000\"", "not filled in"]);

@@ -50,6 +50,7 @@ use self::resolver::Resolver;
 use self::server::{Port, Server};
 use self::services_file::ServicesFile;
 use self::tokens::Tokens;
+use self::writer::Writer;
 use crate::generated_token::{self, Generated};
 use crate::logfmt::Line;
 use crate::stop::Stop;
@@ -91,16 +92,18 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
     ended
 }
 
-async fn run_node(
-    mut loaded: Loaded,
-    mut tokens: Tokens,
-    configuration: Configuration,
-    log: &Log,
-) -> Result<ExitCode, AgentError> {
-    let mut stop = Stop::listen().map_err(AgentError::Signals)?;
-    let hangup = hangup::Hangup::listen().map_err(AgentError::Signals)?;
-    let checks = Prepared::all(&loaded)?;
-    start::check_first(&loaded).await?;
+/// A node that has just started, with the agent's other ports.
+struct Started {
+    writer: Arc<Writer>,
+    monitor: Arc<Monitor>,
+    port: Option<Port>,
+    dns: Option<Arc<Dns>>,
+}
+
+/// Peers learn of the node only after the last wait in here, so the future may be dropped without a goodbye.
+async fn start_node(loaded: &mut Loaded, tokens: &mut Tokens) -> Result<Started, AgentError> {
+    let checks = Prepared::all(loaded)?;
+    start::check_first(loaded).await?;
 
     // Bind the ports before joining, so that peers never learn of a node that fails to start.
     let listener = match loaded.settings.http.listen {
@@ -111,16 +114,27 @@ async fn run_node(
     let dns = Dns::bind(&loaded.settings.dns, Arc::clone(&resolver)).await?;
     open_files::share_out(&mut loaded.settings);
     let settings = &loaded.settings;
-    let data_dir = start::prepare(&loaded)?;
-    let port = listener.map(|listener| guard_port(listener, settings, &mut tokens)).transpose()?;
+    let data_dir = start::prepare(loaded).await?;
+    let port = listener.map(|listener| guard_port(listener, settings, tokens)).transpose()?;
 
     let monitor = Monitor::start(settings, &checks, resolver);
-    let check_results = tokio::select! {
-        biased;
-        results = monitor.first_results() => results,
-        () = stop.asked() => return Ok(ExitCode::SUCCESS),
+    let writer = Arc::new(start::start(loaded, data_dir, monitor.first_results().await).await?);
+    Ok(Started { writer, monitor, port, dns })
+}
+
+async fn run_node(
+    mut loaded: Loaded,
+    mut tokens: Tokens,
+    configuration: Configuration,
+    log: &Log,
+) -> Result<ExitCode, AgentError> {
+    let mut stop = Stop::listen().map_err(AgentError::Signals)?;
+    let hangup = hangup::Hangup::listen().map_err(AgentError::Signals)?;
+    let Some(started) = stop.unless_asked(start_node(&mut loaded, &mut tokens)).await else {
+        return Ok(ExitCode::SUCCESS);
     };
-    let writer = Arc::new(start::start(&loaded, data_dir, check_results).await?);
+    let Started { writer, monitor, port, dns } = started?;
+    let settings = &loaded.settings;
     let (cluster, registrations) = (writer.publisher.cluster.clone(), Arc::clone(&writer.publisher.registrations));
     monitor.attach(&cluster, &registrations);
 
@@ -157,7 +171,10 @@ async fn run_node(
     let services_file = match services_file.zip(catalogue_of(&api)) {
         Some(((path, applies), catalogue)) => {
             let file = ServicesFile::new(path, settings, catalogue);
-            beside.spawn(Arc::clone(&file).restore(applies).await);
+            let Some(keep_stored) = stop.unless_asked(Arc::clone(&file).restore(applies)).await else {
+                return Ok(if cluster.leave().await.timed_out { NO_GOODBYE.into() } else { ExitCode::SUCCESS });
+            };
+            beside.spawn(keep_stored);
             Some(file)
         }
         None => None,
@@ -179,19 +196,22 @@ async fn run_node(
     if let Some(warning) = open_to_all(&cluster) {
         warn!("{}; {}", warning.text, warning.advice);
     }
-    if let Some(data_dir) = &data_dir {
-        beside.spawn(Arc::clone(data_dir).keep_stored());
-        data_dir.settle().await;
-    }
-    announce(&cluster, http.as_ref().map(|http| http.address), dns.map(|dns| dns.address()));
-    service::ready();
 
     let mut live = cluster.watch_live_nodes();
-    let ended_by_itself = async { while live.changed().await.is_some() {} };
+    let serve = async {
+        if let Some(data_dir) = &data_dir {
+            beside.spawn(Arc::clone(data_dir).keep_stored());
+            data_dir.settle().await;
+        }
+        announce(&cluster, http.as_ref().map(|http| http.address), dns.map(|dns| dns.address()));
+        service::ready();
+        while live.changed().await.is_some() {}
+    };
     tokio::select! {
+        biased;
         () = stop.asked() => {}
         () = leave.notified() => info!("leaving on request over HTTP"),
-        () = ended_by_itself => {
+        () = serve => {
             error!("the gossip loop has ended; this is a defect, please report it with the log");
             return Ok(ExitCode::FAILURE);
         }

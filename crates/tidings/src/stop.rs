@@ -19,6 +19,15 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
+    /// Drops `work` and returns `None` if a stop is asked for first, or was since the last wait.
+    pub(crate) async fn unless_asked<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.asked() => None,
+            done = work => Some(done),
+        }
+    }
+
     /// Waits for a second stop request, ignoring signals that arrive within [`ONE_WISH`] of this call.
     pub(crate) async fn asked_again(&mut self) {
         let first = Instant::now();

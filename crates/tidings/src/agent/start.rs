@@ -1,15 +1,17 @@
 //! Starts a node from the agent's settings.
 
 use std::collections::BTreeSet;
+use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use tidings_services::internal::keys::{check_instance, classify};
 use tidings_services::internal::registry::{self, Input, Registrations, Registry, Source};
 use tidings_tokio::internal::{Unstarted, called_by, check_addresses, check_quietly};
 use tidings_tokio::{Builder, Cluster, Lifetime, StartError};
+use tokio::task::spawn_blocking;
 
 use super::config::{ConfigError, Loaded, Settings};
-use super::data_dir::{DataDir, Opened};
+use super::data_dir::{DataDir, OpenError, Opened};
 use super::writer::{Publisher, Writer};
 use super::{AgentError, plaintext};
 
@@ -34,9 +36,18 @@ pub(super) async fn check_first(loaded: &Loaded) -> Result<(), AgentError> {
 }
 
 /// Opens the data directory, if there is one.
-pub(super) fn prepare(loaded: &Loaded) -> Result<Option<Opened>, AgentError> {
-    let settings = &loaded.settings;
-    settings.has_data_dir().then(|| Opened::open(settings).map_err(AgentError::DataDir)).transpose()
+pub(super) async fn prepare(loaded: &Loaded) -> Result<Option<Opened>, AgentError> {
+    on_disk(&loaded.settings, |settings| settings.has_data_dir().then(|| Opened::open(settings))).await
+}
+
+/// Does `work` on another thread, so that a signal stops the agent even if the disk hangs.
+async fn on_disk<T: Send + 'static>(
+    settings: &Settings,
+    work: impl FnOnce(&Settings) -> Option<Result<T, OpenError>> + Send + 'static,
+) -> Result<Option<T>, AgentError> {
+    let settings = settings.clone();
+    let done = spawn_blocking(move || work(&settings)).await.unwrap_or_else(|error| resume_unwind(error.into_panic()));
+    done.transpose().map_err(AgentError::DataDir)
 }
 
 /// Starts the node. It has its stored keys and the results of its checks before it dials anybody.
@@ -47,7 +58,8 @@ pub(super) async fn start(
 ) -> Result<Writer, AgentError> {
     let settings = &loaded.settings;
     let node = Unstarted::bind(builder(settings)).await.map_err(|error| refusal(loaded, error))?;
-    let data_dir = data_dir.map(|it| it.load(settings, node.identity())).transpose().map_err(AgentError::DataDir)?;
+    let identity = node.identity();
+    let data_dir = on_disk(settings, |settings| data_dir.map(|it| it.load(settings, identity))).await?;
 
     let stored = data_dir.as_ref().map(|it| it.own_keys()).unwrap_or_default();
     let (registry, key_values) = first_keys(loaded, &check_results, &stored);

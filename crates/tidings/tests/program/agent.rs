@@ -10,6 +10,7 @@ mod errors;
 mod events;
 mod finding;
 mod generated_token;
+mod hangs;
 mod history;
 pub(crate) mod holding;
 mod instances;

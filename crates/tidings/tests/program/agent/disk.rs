@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::Agent;
@@ -278,4 +279,21 @@ fn strace_hung_disk_delays_no_gossip_and_no_renewal() {
     assert_eq!((agent.shared(), &values(&agent)["k"]), (json!({"flag": "on", "k": ""}), &Value::Null));
     peer.waits_for("one", "live");
     assert!(began.elapsed() < Duration::from_secs(15), "{:?}", began.elapsed());
+}
+
+/// The process itself ends only once strace lets go of its threads, as with a disk that cannot be interrupted.
+#[test]
+#[ignore = "needs strace; `.ci/run disk-faults` runs it"]
+fn strace_hung_disk_delays_neither_the_goodbye_nor_the_end_of_the_api() {
+    let directory = Directory::new();
+    directory.sharing(&[]).stop();
+    let (agent, _trace) = directory.with_fault("fsync", "delay_enter=40000000");
+    let began = Instant::now();
+    let peer = Agent::joining("peer", &agent, &["--shared"]).opened();
+    peer.share("flag?copies=1", "on");
+
+    agent.process.signal(Signal::TERM);
+    peer.waits_for("one", "left");
+    eventually("the end of the API", || TcpStream::connect(agent.http()).err());
+    assert!(began.elapsed() < Duration::from_secs(25), "{:?}", began.elapsed());
 }

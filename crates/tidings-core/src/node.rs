@@ -522,6 +522,7 @@ impl Node {
         // An unanswered datagram must not overwrite the record of a refused connection, which is stronger evidence.
         if let Some((id, peer)) = self.peer_at(address)
             && (carrier == Carrier::Connection || peer.refused_at().is_none())
+            && !peer.keeps_stored_cause(outcome)
         {
             let id = id.clone();
             self.knowledge.members.failed(&id, self.now, outcome);

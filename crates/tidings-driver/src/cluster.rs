@@ -351,7 +351,7 @@ impl<R> Cluster<R> {
     /// Returns an error if a node with this name is live, or if neither the node nor its name is known. Nothing
     /// changes in that case.
     pub fn forget(&self, id: &NodeId) -> Result<(), ForgetError> {
-        self.shared().with_node(|node, now| node.forget(now, id))
+        crate::remembered::forget(self.shared(), id)
     }
 
     /// Changes the address that the node advertises, for example after its machine got a new one, and returns the new

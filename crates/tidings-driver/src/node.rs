@@ -227,7 +227,7 @@ impl Shared {
                 sending: true,
                 event_capacity: None,
                 last_event: 0,
-                liveness: LivenessHistory::new(settings.remembered),
+                liveness: LivenessHistory::new(settings.awaited),
             }),
         }
     }
@@ -485,8 +485,8 @@ pub(crate) struct SharedSettings {
     pub(crate) timeouts: Timeouts,
     pub(crate) protection: Protection,
     pub(crate) event_buffer: usize,
-    /// The number of members of an earlier run that this one expects to find.
-    pub(crate) remembered: usize,
+    /// The addresses of the members of an earlier run that this one expects to find.
+    pub(crate) awaited: Vec<Address>,
     pub(crate) map_wake: Option<Arc<Event>>,
     pub(crate) streams: StreamHooks,
     pub(crate) recording: Option<Recording>,

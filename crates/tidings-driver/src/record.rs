@@ -206,7 +206,7 @@ mod tests {
             timeouts,
             protection: Protection::None,
             event_buffer: 1,
-            remembered: 0,
+            awaited: Vec::new(),
             map_wake: None,
             recording: Some(recording),
         };

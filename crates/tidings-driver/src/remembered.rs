@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use futures_lite::future::or;
 use indexmap::IndexSet;
 use tidings_core::internal::{RememberedMember, compact, is_loopback};
-use tidings_core::{Address, Liveness, Member, Node, NodeId, Outcome, Snapshot};
+use tidings_core::{Address, ForgetError, Liveness, Member, Node, NodeId, Outcome, Snapshot};
 use tracing::{info, warn};
 
 use self::hosts::Hosts;
@@ -138,8 +138,6 @@ pub(crate) struct Remembered {
     unmet: Vec<Address>,
     /// Whether the core knows the stored members. It is not told of those that may be another cluster's.
     is_in_core: bool,
-    /// The addresses that groups wait for.
-    awaited: Vec<Address>,
     /// What the last check found, which may not be stored yet.
     last: LastKnown,
     /// The stored addresses whose members this run has seen leave. Their hosts may have joined another cluster.
@@ -192,7 +190,6 @@ impl Remembered {
             seeds,
             unmet: Vec::new(),
             is_in_core: false,
-            awaited: Vec::new(),
             departed: IndexSet::default(),
             held: BTreeSet::new(),
             started: R::now(),
@@ -220,16 +217,16 @@ impl Remembered {
     /// Tells a node that has just been created whom to expect.
     pub(crate) fn tell<R: Runtime>(&mut self, node: &mut Node, now: tidings_core::Instant) {
         let StoredMembers { addresses, last, .. } = &self.stored;
-        self.awaited = addresses.iter().filter(|address| !last.unawaited.contains(address)).cloned().collect();
         self.is_in_core = !self.has_new_seeds();
         if self.is_in_core && self.has_members() {
             node.remember(now, last.expected(addresses, unix_seconds::<R>()));
         }
     }
 
-    /// Returns the number of members that groups wait for.
-    pub(crate) fn expected(&self) -> usize {
-        self.awaited.len()
+    /// Returns the addresses of the members that groups wait for at first.
+    pub(crate) fn awaited(&self) -> Vec<Address> {
+        let StoredMembers { addresses, last, .. } = &self.stored;
+        addresses.iter().filter(|address| !last.unawaited.contains(address)).cloned().collect()
     }
 
     pub(crate) fn has_members(&self) -> bool {
@@ -370,12 +367,7 @@ impl Remembered {
         let is_gone = |address: &Address| self.last.gone.contains(address) && !held.contains(address);
 
         // Beside peers, those that are gone without having been listed as dead may be the larger side of a cut.
-        let awaited = self.awaited.len();
-        self.awaited.retain(|it| !is_gone(it) || !(is_alone || before.dead().any(|dead| dead.address == *it)));
-        if self.awaited.len() < awaited {
-            shared.read_liveness(|_, liveness, now| liveness.expect(self.awaited.len(), now));
-            shared.bus.observers.mark_everyone();
-        }
+        stop_awaiting(shared, |it| is_gone(it) && (is_alone || before.dead().any(|dead| dead.address == *it)));
 
         let live: BTreeSet<_> = compact::collect(live(snapshot).map(address_of));
         let is_awaited = |address: &Address| {
@@ -432,6 +424,34 @@ impl Remembered {
         }
         self.departed.retain(|address| self.stored.addresses.contains(address));
     }
+}
+
+/// Forgets a member, and ends the groups' wait for it at once. If the core does not know it, its address can be the name.
+pub(crate) fn forget(shared: &Shared, id: &NodeId) -> Result<(), ForgetError> {
+    if shared.read_liveness(|_, liveness, _| liveness.awaited.is_empty() || liveness.rejoined.is_some()) {
+        return shared.with_node(|node, now| node.forget(now, id));
+    }
+
+    let addresses = |members: Vec<RememberedMember>| -> BTreeSet<Address> {
+        compact::collect(members.into_iter().map(|member| member.address))
+    };
+    let (before, result, after) = shared.with_node(|node, now| {
+        (addresses(node.members_to_remember(now)), node.forget(now, id), addresses(node.members_to_remember(now)))
+    });
+    let was_there = |address: &Address| match result {
+        Ok(()) => before.contains(address) || address == id.gossip_advertise_addr(),
+        Err(_) => address.to_string() == id.name(),
+    };
+    if stop_awaiting(shared, |address| was_there(address) && !after.contains(address)) { Ok(()) } else { result }
+}
+
+/// Returns whether groups have waited for any of these members.
+fn stop_awaiting(shared: &Shared, is_gone: impl Fn(&Address) -> bool) -> bool {
+    let has_changed = shared.read_liveness(|_, liveness, _| liveness.give_up(is_gone));
+    if has_changed {
+        shared.bus.observers.mark_everyone();
+    }
+    has_changed
 }
 
 /// Returns whether other members can find this node through a seed: one has answered, or this node is the seed.

@@ -133,7 +133,7 @@ impl Problems {
         }
         let has_outage = present.iter().any(Problem::is_outage);
 
-        let ongoing = ongoing.unwrap_or_default();
+        let ongoing = ongoing.or_else(|| history.map(History::stored_absences)).unwrap_or_default();
         present.extend(members::problems(snapshot, &ongoing, &checks, now_ms));
         present.extend(members::missing(&cluster.map(missing_members).unwrap_or_default(), snapshot, &ongoing, now_ms));
 

@@ -54,6 +54,11 @@ impl Absentee {
     }
 }
 
+/// Returns whether a failed dial explains a remembered death better. Any but a refusal may be this node's own trouble.
+fn replaces_stored_cause(outcome: Outcome, has_cause: bool) -> bool {
+    outcome == Outcome::Refused || !has_cause
+}
+
 /// The missing members.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -93,7 +98,11 @@ impl Missing {
     }
 
     pub(crate) fn note_failure(&mut self, address: &Address, outcome: Outcome) {
-        self.absentees.iter_mut().filter(|it| it.address == *address).for_each(|it| it.last_dial = Some(outcome));
+        for it in self.absentees.iter_mut().filter(|it| it.address == *address) {
+            if !it.is_dead || replaces_stored_cause(outcome, it.last_dial.is_some()) {
+                it.last_dial = Some(outcome);
+            }
+        }
     }
 
     /// Stops missing the member with this name, or the one without an id at this address. Returns whether there was one.
@@ -203,6 +212,11 @@ impl Peer {
     /// Returns whether the peer is listed as dead from this node's memory alone. Other fetched members have no evidence.
     pub(crate) fn is_remembered(&self) -> bool {
         self.is_fetched() && self.evidence().is_some() && !self.keys_reported
+    }
+
+    /// Returns whether a dial with this outcome leaves the peer the cause of death that this node has remembered.
+    pub(crate) fn keeps_stored_cause(&self, outcome: Outcome) -> bool {
+        self.is_fetched() && self.evidence().is_some() && !replaces_stored_cause(outcome, self.has_failed())
     }
 
     /// Returns whether the peer was declared dead without a sign that its process has ended.

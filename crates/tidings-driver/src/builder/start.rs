@@ -203,7 +203,7 @@ impl<R: Runtime> Builder<R> {
             timeouts: Timeouts { leave: builder.options.leave_timeout, shutdown: builder.options.shutdown_timeout },
             protection,
             event_buffer: builder.options.event_buffer,
-            remembered: remembered.as_ref().map_or(0, Remembered::expected),
+            awaited: remembered.as_ref().map(Remembered::awaited).unwrap_or_default(),
             map_wake: participation.as_ref().map(|participation| Arc::clone(&participation.wake)),
             streams: StreamHooks::new::<R>(builder.options.max_streams, stream::dial::<R>),
             recording: record.as_ref().map(RecordFile::recording),

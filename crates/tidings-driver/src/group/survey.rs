@@ -92,7 +92,7 @@ impl Survey {
             others,
             is_complete,
             cut: liveness.cut(now),
-            rejoined: if liveness.remembered > 0 {
+            rejoined: if !liveness.awaited.is_empty() {
                 Some(liveness.rejoined.unwrap_or(Instant::FAR_FUTURE))
             } else {
                 None

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indexmap::IndexMap;
-use tidings_core::{EventKind, Instant, Liveness, Member, Node, NodeId, Run};
+use tidings_core::{Address, EventKind, Instant, Liveness, Member, Node, NodeId, Run};
 
 use super::first_keys::FirstKeys;
 
@@ -137,28 +137,33 @@ pub(crate) struct LivenessHistory {
     next_pruning: Instant,
     /// When the live members were last copied.
     copied_at: Option<Instant>,
-    /// The number of members that this node expected to find at its start.
-    pub(crate) remembered: usize,
-    /// When this node first knew half of the `remembered` members.
+    /// The addresses of the remembered members that groups wait for.
+    pub(crate) awaited: Vec<Address>,
+    /// When the last of the members joined that first made up half as many as are `awaited`.
     pub(crate) rejoined: Option<Instant>,
     /// The ended members that the core still lists, although nobody expects them back.
     dismissed: BTreeSet<NodeId>,
 }
 
 impl LivenessHistory {
-    pub(crate) fn new(remembered: usize) -> LivenessHistory {
-        LivenessHistory { remembered, ..LivenessHistory::default() }
+    pub(crate) fn new(awaited: Vec<Address>) -> LivenessHistory {
+        LivenessHistory { awaited, ..LivenessHistory::default() }
     }
 
     pub(crate) fn of(&self, name: &str) -> Option<&Timeline> {
         self.records.get(name).map(|record| &record.timeline)
     }
 
-    /// Lowers the number of `remembered` members.
-    pub(crate) fn expect(&mut self, remembered: usize, now: Instant) {
-        self.remembered = remembered;
-        if 2 * self.records.len() >= remembered {
-            self.rejoined.get_or_insert(now);
+    /// Stops waiting for the members that are gone. Returns whether there were any.
+    pub(crate) fn give_up(&mut self, is_gone: impl Fn(&Address) -> bool) -> bool {
+        let has_changed = self.awaited.extract_if(.., |address| is_gone(address)).count() > 0;
+        self.note_rejoin();
+        has_changed
+    }
+
+    fn note_rejoin(&mut self) {
+        if self.rejoined.is_none() && 2 * self.records.len() >= self.awaited.len() {
+            self.rejoined = self.records.values().map(|record| record.timeline.joined).max();
         }
     }
 
@@ -339,6 +344,6 @@ impl LivenessHistory {
         let record = Record { run: member.run, first_keys: FirstKeys::new(now), timeline, former: None };
         self.records.insert(member.name().into(), record);
         self.dismissed.remove(&member.id);
-        self.expect(self.remembered, now);
+        self.note_rejoin();
     }
 }

@@ -105,8 +105,7 @@ impl History {
                 ongoing.unexpected.insert(row.member.to_string());
             }
             if record.is_listed(&row.member) {
-                let absent = AbsentMember { at_ms: start(row), zone: row.zone.clone(), services: row.services.clone() };
-                ongoing.members.insert(row.member.to_string(), absent);
+                ongoing.members.insert(row.member.to_string(), AbsentMember::of(row));
             } else if row.is_lost() {
                 ongoing.lost_members += 1;
             }
@@ -132,6 +131,16 @@ impl History {
             }
         }
         Some(ongoing)
+    }
+
+    /// Stands in for [`History::ongoing`] until then. It only dates the absences that the node itself lists.
+    pub(crate) fn stored_absences(&self) -> Ongoing {
+        let record = self.record();
+        let open = record.member_rows.iter().filter(|(_, row)| row.is_open());
+        Ongoing {
+            members: open.map(|(_, row)| (row.member.to_string(), AbsentMember::of(row))).collect(),
+            ..Ongoing::default()
+        }
     }
 
     /// See [`Record::without_excused`].
@@ -178,6 +187,12 @@ impl Record {
             rest.to_mut().members.retain(|member| !excused.contains(member.name()));
         }
         rest
+    }
+}
+
+impl AbsentMember {
+    fn of(row: &Row) -> AbsentMember {
+        AbsentMember { at_ms: start(row), zone: row.zone.clone(), services: row.services.clone() }
     }
 }
 

@@ -90,6 +90,17 @@ pub(super) fn missing(
     let mut members = Vec::from_iter(members.iter().map(|member| (name_of(member), member)));
     members.retain(|(name, _)| !ongoing.unexpected.contains(name));
 
+    // The members files of earlier versions have no names, and the history has no addresses.
+    let settings = snapshot.get(&snapshot.self_id).and_then(|own| own.settings.as_ref());
+    let grace = settings.map(ReportedSettings::dead_node_grace_period).unwrap_or_default();
+    let deaths = Vec::from_iter(ongoing.stored_deaths.iter().filter(|(name, at_ms)| {
+        let is_known = snapshot.member(name).is_some() || members.iter().any(|(other, _)| other == *name);
+        !is_known && Duration::from_millis(at_ms.abs_diff(now_ms)) < grace
+    }));
+    // So an address may be that of one of these deaths, and does not count as a further member.
+    let unclaimed = members.extract_if(.., |(_, member)| member.id.is_none() && !deaths.is_empty());
+    let unclaimed = Vec::from_iter(unclaimed.map(|(address, _)| address));
+
     let mut places = Vec::new();
     let mut cases = Vec::new();
     for (name, member) in &members {
@@ -104,24 +115,20 @@ pub(super) fn missing(
             at_ms: member.silent_for.map(|silence| before(now_ms, silence)),
         });
     }
-
-    // The members files of earlier versions say nothing of these.
-    let settings = snapshot.get(&snapshot.self_id).and_then(|own| own.settings.as_ref());
-    let grace = settings.map(ReportedSettings::dead_node_grace_period).unwrap_or_default();
-    for (name, at_ms) in &ongoing.stored_deaths {
-        let is_known = snapshot.member(name).is_some() || members.iter().any(|(other, _)| other == name);
-        if !is_known && Duration::from_millis(at_ms.abs_diff(now_ms)) < grace {
-            places.push(format!("{name} is missing"));
-            cases.push(Case { name, why: Some("died before this agent restarted".to_owned()), at_ms: Some(*at_ms) });
-        }
+    for (name, at_ms) in &deaths {
+        places.push(format!("{name} is missing"));
+        cases.push(Case { name, why: Some("died before this agent restarted".to_owned()), at_ms: Some(**at_ms) });
+    }
+    let mut text = first_few(&places, "; ");
+    if !unclaimed.is_empty() {
+        text += &format!(", and no member answers at {}", first_few(&unclaimed, ", "));
     }
 
-    let has_died = cases.len() > members.len() || members.iter().any(|(_, member)| member.is_dead);
-    let remedies = cases.iter().map(|case| Remedy::forget(case.name));
+    let has_died = !deaths.is_empty() || members.iter().any(|(_, member)| member.is_dead);
+    let remedies = cases.iter().map(|case| case.name).chain(unclaimed.iter().map(String::as_str)).map(Remedy::forget);
     let advice = advice("start its agent or its host, or restore gossip to it", "If it is gone for good", remedies);
     let severity = if has_died { Severity::Critical } else { Severity::Warning };
-    (!cases.is_empty())
-        .then(|| Problem { severity, ..warning("member-missing", first_few(&places, "; "), &cases, &advice) })
+    (!cases.is_empty()).then(|| Problem { severity, ..warning("member-missing", text, &cases, &advice) })
 }
 
 /// Returns whether this agent has published its broken link to a member. A notice then describes that link.

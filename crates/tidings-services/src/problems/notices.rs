@@ -41,7 +41,7 @@ impl Circumstances<'_> {
             "members-missing" if self.is_with_connected_seed() => {
                 // This node learns only of the recent deaths during its downtime.
                 let advice = "they have retired, unless 'tidings status' at a seed lists them as dead; to end the wait, \
-                              forget them";
+                              forget them, by name or by their addresses in the file 'members'";
                 (Severity::Note, advice.to_owned())
             }
             // Each restart of an agent may begin a hold. A dead member has an entry of its own.

@@ -131,3 +131,66 @@ fn newcomer_reports_the_crashed_offer_of_a_program_that_has_left() {
         lists(&site, texts);
     }
 }
+
+#[test]
+fn death_keeps_its_time_and_its_cause_after_a_restart_behind_a_cut() {
+    let mut site = Site::small(1);
+    site.sim.crash("a");
+    site.run(30.0);
+    let time_of_death = |site: &Site| {
+        let mut problems = site.problems().present.into_iter();
+        problems.find(|it| it.code == "member-dead" && it.members == ["a"]).expect("the death is a problem").at_ms
+    };
+    let before = (time_of_death(&site), dead(&site).remove("a"));
+
+    site.stop(OBSERVER);
+    site.cut(OBSERVER, true);
+    // The node gives up its members after a minute, and only then does the history begin to watch.
+    for _ in 0..2 {
+        site.sim.restart(OBSERVER);
+        for seconds in [20.0, 60.0] {
+            site.run(seconds);
+            assert_eq!((time_of_death(&site), dead(&site).remove("a")), before);
+        }
+        site.stop(OBSERVER);
+    }
+}
+
+#[test]
+fn wait_for_members_that_have_retired_ends_when_they_are_forgotten() {
+    // With the seed 2, the observer does not fetch them, and has only their addresses.
+    for (seed, names) in [(1, ["a", "b"]), (2, ["a:7000", "b:7000"])] {
+        let mut site = Site::with_hosts(seed, &["a", "b", "c"]);
+        [OBSERVER, "a", "b", "c"].iter().for_each(|host| site.stop(host));
+        site.sim.restart(OBSERVER);
+        site.run(25.0);
+        for name in names {
+            assert!(is_waiting(&site), "before {name}");
+            site.forget(name);
+            site.run(0.1);
+        }
+        assert!(!is_waiting(&site));
+    }
+}
+
+fn is_waiting(site: &Site) -> bool {
+    site.problems().present.iter().any(|problem| problem.code == "members-missing")
+}
+
+#[test]
+fn wait_for_the_members_ends_as_soon_as_they_are_forgotten() {
+    // The node first dials them all for a minute, and then only a few at a time.
+    for uptime in [20.0, 80.0] {
+        let mut site = Site::small(1);
+        site.stop(OBSERVER);
+        site.cut(OBSERVER, true);
+        site.sim.restart(OBSERVER);
+        site.run(uptime);
+
+        for (name, still_waits) in [("a", true), ("b", true), ("seed", false)] {
+            site.forget(name);
+            site.run(0.1);
+            assert_eq!(is_waiting(&site), still_waits, "{name} after {uptime} s");
+        }
+    }
+}

@@ -153,6 +153,32 @@ fn dead_member_is_a_problem_after_any_restart_until_it_is_forgotten() {
     }
 }
 
+/// Earlier versions store a member's address in one file, and its name and death in another.
+#[test]
+fn death_without_a_stored_id_is_one_missing_member() {
+    let host = Host::new("first");
+    let first = host.start(&[]);
+    let dead = Agent::joining("db", &first, &[]);
+    let address = field(&dead.ready, "address").to_owned();
+    host.waits_for_file("members", &address);
+    host.waits_for_file("history.sqlite", "present/db");
+    drop(dead);
+    eventually("the death", || problem(&first, "member-dead"));
+    first.stop();
+    fs::remove_file(host.directory().join("members.last")).unwrap();
+
+    let first = host.start(&[]);
+    let has_both = |it: &Value| ["db", &address].iter().all(|word| it["text"].as_str().unwrap().contains(word));
+    let missing = eventually("the name and the address", || problem(&first, "member-missing").filter(has_both));
+    assert_eq!(missing["members"], json!(["db"]));
+    assert_eq!(missing["text"], format!("db is missing, and no member answers at {address}"));
+
+    for command in missing["advice"].as_str().unwrap().lines().filter_map(|line| line.strip_prefix("tidings ")) {
+        first.run(&Vec::from_iter(command.split(' '))).done();
+    }
+    eventually("a good status", || (first.run(&["status"]).code == Some(0)).then_some(()));
+}
+
 #[test]
 fn agent_that_misses_a_member_confirms_nothing_until_it_is_forgotten() {
     let [host, other] = ["first", "peer"].map(Host::new);

@@ -209,6 +209,11 @@ mod tests {
             awaited: Vec::new(),
             map_wake: None,
             recording: Some(recording),
+            streams: crate::node::streams::StreamHooks::new(
+                None,
+                |_, _| Box::pin(future::pending()),
+                || std::time::UNIX_EPOCH,
+            ),
         };
         Shared::new(node, clock, settings)
     }

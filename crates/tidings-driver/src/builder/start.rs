@@ -205,7 +205,7 @@ impl<R: Runtime> Builder<R> {
             event_buffer: builder.options.event_buffer,
             awaited: remembered.as_ref().map(Remembered::awaited).unwrap_or_default(),
             map_wake: participation.as_ref().map(|participation| Arc::clone(&participation.wake)),
-            streams: StreamHooks::new::<R>(builder.options.max_streams, stream::dial::<R>),
+            streams: StreamHooks::new(builder.options.max_streams, stream::dial::<R>, R::wall_clock),
             recording: record.as_ref().map(RecordFile::recording),
         };
         let shared = Arc::new(Shared::new(node, clock, settings));

@@ -46,11 +46,11 @@ pub(crate) struct StreamHooks {
 }
 
 impl StreamHooks {
-    pub(crate) fn new<R: Runtime>(max_streams: Option<usize>, dial: DialMember) -> StreamHooks {
+    pub(crate) fn new(max_streams: Option<usize>, dial: DialMember, wall_clock: fn() -> SystemTime) -> StreamHooks {
         StreamHooks {
             max_streams,
             dial,
-            wall_clock: R::wall_clock,
+            wall_clock,
             listeners: OnceLock::new(),
             doubt: Event::new(),
             tasks: Mutex::new(Some(Vec::new())),

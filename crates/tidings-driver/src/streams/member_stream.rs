@@ -16,6 +16,12 @@ use crate::node::Shared;
 /// How long the socket of a closed and dropped stream waits for the peer to close too.
 const LINGER: Duration = Duration::from_secs(60);
 
+/// The bytes after which a reader or writer that never has to wait lets other tasks run. A runtime polls dozens of tasks between
+/// two looks at its timers, so with more, fast streams would make their node CPU-starved.
+const BUDGET: usize = 32 << 10;
+/// What each call takes of the budget, besides its bytes.
+const CALL_COST: usize = 256;
+
 /// A reliable, ordered stream of bytes to and from another member's program; see [`Cluster::connect`](crate::Cluster::connect).
 ///
 /// It has the `AsyncRead` and `AsyncWrite` of `futures-io`, and on tokio also tokio's. A write waits while the peer does not read.
@@ -36,11 +42,31 @@ pub struct MemberStream {
     shared: Arc<Shared>,
     peer: NodeId,
     pipe: Arc<Pipe>,
+    /// What each half has used of its [`BUDGET`].
+    spent: [usize; 2],
 }
 
 impl MemberStream {
     pub(super) fn new(shared: Arc<Shared>, peer: NodeId, pipe: Arc<Pipe>) -> MemberStream {
-        MemberStream { shared, peer, pipe }
+        MemberStream { shared, peer, pipe, spent: [0; 2] }
+    }
+
+    /// Polls a read or a write, unless its half has to yield first.
+    fn poll_bytes(
+        &mut self,
+        half: Half,
+        context: &Context<'_>,
+        act: impl FnOnce(&mut Open, &mut Context<'_>) -> Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        let spent = std::mem::take(&mut self.spent[half as usize]);
+        if spent >= BUDGET {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        self.pipe.poll(half, context, act).map_ok(|count| {
+            self.spent[half as usize] = spent + CALL_COST + count;
+            count
+        })
     }
 
     /// The member at the other end, as it was named at the opening.
@@ -55,13 +81,13 @@ impl MemberStream {
 
 impl AsyncRead for MemberStream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        self.pipe.poll(Half::Reader, context, |open, context| open.poll_read(context, buffer))
+        self.get_mut().poll_bytes(Half::Reader, context, |open, context| open.poll_read(context, buffer))
     }
 }
 
 impl AsyncWrite for MemberStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.pipe.poll(Half::Writer, context, |open, context| open.poll_write(context, bytes))
+        self.get_mut().poll_bytes(Half::Writer, context, |open, context| open.poll_write(context, bytes))
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

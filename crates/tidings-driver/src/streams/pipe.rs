@@ -11,10 +11,6 @@ use tidings_core::internal::streams::Records;
 use crate::network::stream::Stream;
 use crate::runtime::tally::Counted;
 
-/// The number of reads and writes of the socket in a row after which a stream lets other tasks run. Otherwise a fast one could
-/// keep gossip off its thread.
-const BUDGET: u32 = 16;
-
 /// Why the node has ended a stream.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cut {
@@ -71,7 +67,7 @@ impl Wake for Waiting {
 
 impl Pipe {
     pub(super) fn new(socket: Stream, records: Records, slot: Counted) -> Pipe {
-        let open = Open { socket, records, sending: Sending::Open, is_flushed: true, budget: BUDGET, _slot: slot };
+        let open = Open { socket, records, sending: Sending::Open, is_flushed: true, _slot: slot };
         let waiting = Arc::<Waiting>::default();
         Pipe { state: Mutex::new(Ok(open)), waker: Arc::clone(&waiting).into(), waiting }
     }
@@ -85,13 +81,7 @@ impl Pipe {
     ) -> Poll<io::Result<T>> {
         self.waiting.replace(half, Some(context.waker().clone()));
         let polled = match &mut *self.lock() {
-            Ok(open) => {
-                let polled = act(open, &mut Context::from_waker(&self.waker));
-                if polled.is_pending() {
-                    open.budget = BUDGET;
-                }
-                polled
-            }
+            Ok(open) => act(open, &mut Context::from_waker(&self.waker)),
             Err(cut) => Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, cut.to_string()))),
         };
         if polled.is_ready() {
@@ -126,7 +116,6 @@ pub(super) struct Open {
     sending: Sending,
     /// Whether all records have left this process.
     is_flushed: bool,
-    budget: u32,
     _slot: Counted,
 }
 
@@ -149,7 +138,6 @@ impl Open {
             if let Some(count) = self.records.read(buffer).map_err(invalid)? {
                 return Poll::Ready(Ok(count));
             }
-            ready!(self.poll_budget(context));
             match ready!(Pin::new(&mut self.socket).poll_read(context, self.records.space())) {
                 Ok(0) => return Poll::Ready(Err(unfinished())),
                 Ok(count) => self.records.advance(count),
@@ -168,7 +156,6 @@ impl Open {
             return Poll::Ready(Ok(0));
         }
         ready!(self.poll_flush(context))?;
-        ready!(self.poll_budget(context));
         let count = self.records.write(bytes).map_err(invalid)?;
         self.is_flushed = false;
         let _ = self.poll_flush(context)?;
@@ -213,15 +200,6 @@ impl Open {
             ready!(Pin::new(&mut self.socket).poll_read(context, &mut [0]))?;
         }
         Poll::Ready(Ok(()))
-    }
-
-    fn poll_budget(&mut self, context: &Context<'_>) -> Poll<()> {
-        let Some(left) = self.budget.checked_sub(1) else {
-            context.waker().wake_by_ref();
-            return Poll::Pending;
-        };
-        self.budget = left;
-        Poll::Ready(())
     }
 }
 

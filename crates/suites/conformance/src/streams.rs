@@ -68,8 +68,12 @@ async fn write_and_close(stream: &mut (impl AsyncWriteExt + Unpin), bytes: &[u8]
 }
 
 async fn read_all(stream: &mut (impl AsyncReadExt + Unpin)) -> Result<Vec<u8>, ErrorKind> {
-    let mut bytes = Vec::new();
-    stream.read_to_end(&mut bytes).await.map(|_| bytes).map_err(|error| error.kind())
+    // `read_to_end` clears all spare capacity after each wait, which takes many seconds in an unoptimised build.
+    let (mut bytes, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
+    while let count @ 1.. = stream.read(&mut buffer).await.map_err(|error| error.kind())? {
+        bytes.extend_from_slice(&buffer[..count]);
+    }
+    Ok(bytes)
 }
 
 /// The acceptor speaks first, without reading or flushing. Then both send more than a socket's buffers hold, at once.

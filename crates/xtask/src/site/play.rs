@@ -78,7 +78,9 @@ fn play_in(steps: &[Step], program: &Program, folder: &Path, state: &Path) -> Re
     let mut input = shell.stdin.take().context("bash has no input")?;
     let mut output = BufReader::new(shell.stdout.take().context("bash has no output")?).lines();
     // Enable job control, as in a terminal. When its input closes, the shell exits and kills its jobs.
-    writeln!(input, "exec 2>&1; set -m; trap 'kill -9 $(jobs -p) 2>/dev/null' EXIT")?;
+    // First, agents that are leaving get 10 s to store their state, as they do when a reader types.
+    let await_jobs = r#"for _ in $(seq 100); do [ -z "$(jobs -rp)" ] || sleep 0.1; done"#;
+    writeln!(input, "exec 2>&1; set -m; trap '{await_jobs}; kill -9 $(jobs -p) 2>/dev/null' EXIT")?;
     // Run cargo in the checkout, as a reader would.
     writeln!(input, r#"cargo() {{ (cd "$CHECKOUT" && command cargo "$@" </dev/null); }}"#)?;
 

@@ -80,7 +80,7 @@ pub(super) fn rolling_restart(site: &Site) -> Result<()> {
 
 pub(super) fn change_key(site: &Site) -> Result<()> {
     let section = Section::read(OPERATIONS, "A key for the cluster")?;
-    let [make, steps] = section.commands()?;
+    let [make, steps, _in_kubernetes] = section.commands()?;
     let key_ids = || -> Result<Vec<String>> {
         let ids: Value =
             serde_json::from_str(&site.proxy.run(&format!("{} --json", section.inline("tidings key ")?))?)?;

@@ -172,7 +172,8 @@ async fn run_node(
         Some(((path, applies), catalogue)) => {
             let file = ServicesFile::new(path, settings, catalogue);
             let Some(keep_stored) = stop.unless_asked(Arc::clone(&file).restore(applies)).await else {
-                return Ok(if cluster.leave().await.timed_out { NO_GOODBYE.into() } else { ExitCode::SUCCESS });
+                let (report, ()) = tokio::join!(cluster.leave(), writer.flush());
+                return Ok(finish(data_dir, &api, !report.timed_out).await);
             };
             beside.spawn(keep_stored);
             Some(file)
@@ -250,12 +251,17 @@ async fn run_node(
         http.stop().await;
     }
     beside.shutdown().await;
+    Ok(finish(data_dir, &api, all_know).await)
+}
+
+/// Stores the unread messages, which only the API has by now, and returns the exit code.
+async fn finish(data_dir: Option<Arc<data_dir::DataDir>>, api: &Api, all_know: bool) -> ExitCode {
     if let Some(data_dir) = data_dir
-        && !data_dir.store_unread(&api).await
+        && !data_dir.store_unread(api).await
     {
-        return Ok(ExitCode::FAILURE);
+        return ExitCode::FAILURE;
     }
-    Ok(if all_know { ExitCode::SUCCESS } else { ExitCode::from(NO_GOODBYE) })
+    if all_know { ExitCode::SUCCESS } else { ExitCode::from(NO_GOODBYE) }
 }
 
 /// Prints the `ready` line with the actual addresses, for scripts. Does not wait for the write to finish.

@@ -62,8 +62,11 @@ fn agent_that_is_stopped_during_a_lookup_of_its_start_never_gets_ready() {
 fn agent_that_is_stopped_while_it_reads_its_directory_never_gets_ready() {
     for file in ["members", "services.json"] {
         let pipe = Pipe::new(file);
+        let messages = pipe.folder.path().join("messages.json");
+        std::fs::write(&messages, r#"[{"from":"two","body_base64":"aGk=","at_ms":1}]"#).unwrap();
         let flags = ["--listen", "127.0.0.1:0", "--data-dir", pipe.folder.path().to_str().unwrap()];
         assert_eq!(pipe.stop_reader(&mut start(&flags, &[])), (Some(0), vec![]), "{file}");
+        assert!(std::fs::read_to_string(messages).unwrap().contains("aGk="), "{file}");
     }
 }
 

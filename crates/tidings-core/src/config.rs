@@ -97,9 +97,9 @@ pub struct Config {
     /// [`Dialect::Tidings`]. It dials up to 16 such connections, and those that it accepts take up to a quarter of the
     /// slots for accepted exchanges. Default: `true`.
     pub reuse_connections: bool,
-    /// The average time between this node's offers of changed key-values while members write steadily, in
+    /// The average time between this node's offers of changed key-values while many members write steadily, in
     /// [`Dialect::Tidings`]: 10 ms to 10 s. Halving it shortens the delay of values by about a third, for up to twice the
-    /// bytes. A lone write is passed on at once, whatever the interval. Default: 200 ms.
+    /// bytes. A few writes a second are passed on at once, whatever the interval. Default: 600 ms.
     #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub replication_interval: Duration,
     /// The bytes per second that this node serves to members that join or are far behind, in [`Dialect::Tidings`]: 64 KiB
@@ -347,7 +347,7 @@ impl Config {
             detect_refusals: true,
             detect_lateness: true,
             reuse_connections: true,
-            replication_interval: Duration::from_millis(200),
+            replication_interval: Duration::from_millis(600),
             transfer_rate: 64 << 20,
             fetch_ended_within: Duration::ZERO,
             reach: Reach::Anywhere,

@@ -97,7 +97,7 @@ impl Dial {
 
     /// Returns whether the dial tries a datagram first, if datagrams reach its address.
     pub(crate) fn suits_datagrams(&self) -> bool {
-        self.purpose.is_brief() && !self.connects_at_once
+        (self.purpose.is_brief() || matches!(self.purpose, Purpose::Farewell { .. })) && !self.connects_at_once
     }
 
     /// Returns when the dial is dropped, if it has waited since `since`.

@@ -339,7 +339,7 @@ impl<R: Runtime> Builder<R> {
 
     /// Sets the average time between this node's offers of changed key-values while members write steadily, from 10 ms
     /// to 10 s. Halving it shortens the delay of values by about a third, for up to twice the traffic. A single write is
-    /// passed on at once, whatever the interval. Default: 200 ms.
+    /// passed on at once, whatever the interval. Default: 600 ms.
     pub fn replication_interval(self, interval: Duration) -> Self {
         self.config(move |config| config.replication_interval = interval)
     }

@@ -9,5 +9,6 @@ mod leaving;
 mod moves;
 mod ordinary_days;
 mod runs;
+mod tree;
 mod upgrade;
 mod virtual_address;

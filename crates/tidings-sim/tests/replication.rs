@@ -27,8 +27,14 @@ fn empty(seed: u64, links: LinkConfig) -> World {
 
 /// Adds a node with `keys` values of `bytes` each.
 fn add(world: &mut World, keys: usize, bytes: usize) -> usize {
+    add_offering(world, keys, bytes, None)
+}
+
+/// Like [`add`], with this `replication_interval` unless it is `None`.
+fn add_offering(world: &mut World, keys: usize, bytes: usize, interval: Option<Duration>) -> usize {
     let index = world.len();
     let mut config = config(index, wall_clock(world));
+    config.replication_interval = interval.unwrap_or(config.replication_interval);
     config.dialect = None;
     config.seeds = vec![tidings_sim::address(0)];
     world.add(config).expect("a valid config");
@@ -38,12 +44,16 @@ fn add(world: &mut World, keys: usize, bytes: usize) -> usize {
 
 /// Creates a cluster whose nodes have ten keys of 16 bytes each, and runs it until it is quiet.
 fn settled(seed: u64, nodes: usize, links: LinkConfig) -> World {
+    settled_offering(seed, nodes, links, None)
+}
+
+fn settled_offering(seed: u64, nodes: usize, links: LinkConfig, interval: Option<Duration>) -> World {
     let mut perfect = links;
     perfect.loss = 0.0;
     perfect.bandwidth = 0;
     let mut world = empty(seed, perfect);
     for _ in 0..nodes {
-        add(&mut world, 10, 16);
+        add_offering(&mut world, 10, 16, interval);
     }
     for second in 1..=25 {
         world.run_until(secs(second));
@@ -97,14 +107,27 @@ struct Load {
     seconds: u32,
     /// Whether a member is replaced under a new name every five seconds.
     has_churn: bool,
+    /// The `replication_interval`, if it is not the default.
+    interval: Option<Duration>,
 }
 
-const LOAD: Load =
-    Load { nodes: 100, per_s: 100.0, keys: 1, value_bytes: 13, loss: 0.0, seconds: 10, has_churn: false };
+const LOAD: Load = Load {
+    nodes: 100,
+    per_s: 100.0,
+    keys: 1,
+    value_bytes: 13,
+    loss: 0.0,
+    seconds: 10,
+    has_churn: false,
+    interval: None,
+};
+
+/// The same for users who pay for fresher values.
+const FRESH: Load = Load { interval: Some(Duration::from_millis(200)), ..LOAD };
 
 /// Runs the load. Returns the 99th percentile of the writes' delay in seconds, and the wire bytes per node and second.
 fn measure(load: Load) -> (f64, f64) {
-    let mut world = settled(1, load.nodes, with_loss(load.loss));
+    let mut world = settled_offering(1, load.nodes, with_loss(load.loss), load.interval);
     let mut writes = Writes::default();
     let (mut owed, mut random) = (0.999, 1_u64);
     let (warm_up, steps) = (300, 300 + load.seconds * 100);
@@ -117,7 +140,7 @@ fn measure(load: Load) -> (f64, f64) {
         }
         if load.has_churn && step % 500 == 0 && step < steps {
             world.crash(staying + step as usize / 500);
-            add(&mut world, 10, 16);
+            add_offering(&mut world, 10, 16, load.interval);
         }
         owed += load.per_s / 100.0;
         while owed >= 1.0 {
@@ -173,15 +196,29 @@ impl Writes {
 }
 
 #[test]
+fn write_a_second_reaches_99_percent_within_200_ms() {
+    let (delay, bytes) = measure(Load { per_s: 1.0, seconds: 20, ..LOAD });
+    assert!(delay <= 0.2 && bytes <= 700.0);
+}
+
+#[test]
 fn single_write_reaches_99_percent_within_600_ms() {
     assert!(measure(Load { per_s: 0.1, seconds: 100, ..LOAD }).0 <= 0.6);
+}
+
+#[test]
+fn many_writers_are_cheap_by_default() {
+    for (nodes, most_bytes) in [(10, 2_000.0), (40, 2_800.0), (100, 4_600.0)] {
+        let (delay, bytes) = measure(Load { nodes, per_s: nodes as f64, ..LOAD });
+        assert!(delay <= 2.0 && bytes <= most_bytes, "{nodes} nodes");
+    }
 }
 
 #[test]
 #[ignore = "takes a minute"]
 fn steady_writes_reach_99_percent_within_1200_ms() {
     for (per_s, seconds, most_bytes) in [(1.0, 40, 2_000.0), (10.0, 10, 3_500.0), (100.0, 5, 6_500.0)] {
-        let (delay, bytes) = measure(Load { per_s, seconds, ..LOAD });
+        let (delay, bytes) = measure(Load { per_s, seconds, ..FRESH });
         assert!(delay <= 1.2 && bytes <= most_bytes, "{per_s} writes a second");
     }
 }
@@ -197,7 +234,7 @@ fn writes_arrive_within_1800_ms_under_ten_percent_loss() {
 #[test]
 fn ten_and_forty_writers_stay_within_traffic_budgets() {
     for (nodes, most_bytes) in [(10, 2_800.0), (40, 4_400.0)] {
-        let (delay, bytes) = measure(Load { nodes, per_s: nodes as f64, ..LOAD });
+        let (delay, bytes) = measure(Load { nodes, per_s: nodes as f64, ..FRESH });
         assert!(delay <= 1.2 && bytes <= most_bytes, "{nodes} nodes");
     }
 }
@@ -205,22 +242,22 @@ fn ten_and_forty_writers_stay_within_traffic_budgets() {
 #[test]
 #[ignore = "takes a minute"]
 fn rapid_writes_and_multi_key_rewrites_stay_fresh() {
-    let thousand = Load { per_s: 1_000.0, seconds: 5, ..LOAD };
-    for load in [thousand, Load { per_s: 20.0, keys: 10, value_bytes: 50, ..LOAD }] {
+    let thousand = Load { per_s: 1_000.0, seconds: 5, ..FRESH };
+    for load in [thousand, Load { per_s: 20.0, keys: 10, value_bytes: 50, ..FRESH }] {
         assert!(measure(load).0 <= 1.2 && measure(Load { loss: 0.1, ..load }).0 <= 1.8, "{load:?}");
     }
 }
 
 #[test]
 fn writes_stay_fresh_while_a_member_is_replaced_every_five_seconds() {
-    assert!(measure(Load { nodes: 40, per_s: 40.0, seconds: 15, has_churn: true, ..LOAD }).0 <= 1.2);
+    assert!(measure(Load { nodes: 40, per_s: 40.0, seconds: 15, has_churn: true, ..FRESH }).0 <= 1.2);
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn thousand_writers_meet_traffic_and_latency_budgets() {
     for has_churn in [false, true] {
-        let (delay, bytes) = measure(Load { nodes: 1_000, per_s: 1_000.0, seconds: 5, has_churn, ..LOAD });
+        let (delay, bytes) = measure(Load { nodes: 1_000, per_s: 1_000.0, seconds: 5, has_churn, ..FRESH });
         assert!(delay <= 2.0 && bytes <= 70_000.0, "churn: {has_churn}");
     }
 }

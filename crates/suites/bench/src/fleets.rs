@@ -22,6 +22,14 @@ pub(crate) struct FleetArgs {
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(4..=2000))]
     nodes: u16,
 
+    /// How many of the nodes are seeds, up to half. Each newcomer is given one of these, in turn.
+    #[arg(long, value_name = "NUMBER", default_value_t = 3)]
+    seeds: u16,
+
+    /// How many processes start in a second while the fleet forms.
+    #[arg(long, value_name = "NUMBER", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    starts: u32,
+
     /// How many members the deploy replaces, one a second [default: 30, or half of the nodes if that is less].
     #[arg(long, value_name = "NUMBER")]
     replacements: Option<u16>,
@@ -30,7 +38,7 @@ pub(crate) struct FleetArgs {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     pause: Duration,
 
-    /// How long the quiet fleet is measured, and how long it is watched for ghosts at the end.
+    /// How long the quiet fleet and its writes are measured, and how long it is watched for ghosts at the end.
     #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     length: Duration,
 
@@ -45,13 +53,14 @@ pub(crate) struct FleetArgs {
 
 /// Runs every fleet and prints one table. A failed fleet does not stop the others.
 pub(crate) fn run(args: &FleetArgs) -> Result<()> {
-    let FleetArgs { nodes, pause, length, cut, cuts, .. } = *args;
+    let FleetArgs { nodes, seeds, starts, pause, length, cut, cuts, .. } = *args;
     let most = nodes / 2;
     let replacements = args.replacements.unwrap_or(USUAL_REPLACEMENTS.min(most));
     ensure!(
         (1..=most).contains(&replacements),
         "--replacements is {replacements}, allowed for {nodes} nodes: 1 to {most}"
     );
+    ensure!((1..=most).contains(&seeds), "--seeds is {seeds}, allowed for {nodes} nodes: 1 to {most}");
     ensure!(!length.is_zero(), "--for is 0s; it must be longer");
     args.systems.iter().try_for_each(|system| system.check())?;
     check_machine()?;
@@ -60,7 +69,8 @@ pub(crate) fn run(args: &FleetArgs) -> Result<()> {
     let mut failures = Vec::new();
     for &system in &args.systems {
         eprintln!("running {nodes} nodes of {system}");
-        let plan = Plan { system, nodes: nodes.into(), pause, length, replacements: replacements.into(), cut, cuts };
+        let (nodes, seeds, replacements) = (nodes.into(), seeds.into(), replacements.into());
+        let plan = Plan { system, nodes, seeds, starts, pause, length, replacements, cut, cuts };
         match plan.run() {
             Ok(figures) => {
                 warn_if_used_up(system, &figures);

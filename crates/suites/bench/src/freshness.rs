@@ -18,7 +18,7 @@ pub(crate) struct FreshnessArgs {
     nodes: Vec<u16>,
 
     /// The replication intervals of tidings.
-    #[arg(long, value_name = "TIMES", value_delimiter = ',', default_value = "800ms,400ms,200ms,125ms", value_parser = milliseconds)]
+    #[arg(long, value_name = "TIMES", value_delimiter = ',', default_value = "800ms,600ms,400ms,200ms", value_parser = milliseconds)]
     tidings: Vec<u64>,
 
     /// The gossip intervals of chitchat. The first runs beside the first interval of tidings, and so on. The defaults

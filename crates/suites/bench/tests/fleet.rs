@@ -38,6 +38,7 @@ fn impossible_plans_are_refused() {
     for (arguments, says) in [
         (&["--nodes", "3"][..], "3 is not in 4..=2000"),
         (&["--nodes", "10", "--replacements", "6"], "--replacements is 6, allowed for 10 nodes: 1 to 5"),
+        (&["--nodes", "4"], "--seeds is 3, allowed for 4 nodes: 1 to 2"),
         (&["--for", "0s"], "--for is 0s"),
     ] {
         let complaint = complaint(&mut fleet(arguments));

@@ -210,6 +210,8 @@ fn messages() -> Vec<(&'static str, Vec<u8>)> {
               \x42\x0f\x02\x09\x05\x01\x04k\x01v\x02\x05d\x00\x01\x02\x03\x4a\x03\x00\x81\x01"
                 .to_vec(),
         ),
+        // A `VersionsPb` with an update by tag, for a quarter of the ring.
+        ("parcel", b"\x18\x01\x42\x0ftag-of-8\x00\x02\x01\x04k\x01v\x78\x02".to_vec()),
         ("pull", b"\x0d1234\x10\x09\x50\x80\x01\x58\x05\x62\x08referral".to_vec()),
         ("introduction", introduction),
         ("rumours", packet(Message { kind: Kind::Answer, rumours, sums: vec![8; BUCKETS], ..plain() })),

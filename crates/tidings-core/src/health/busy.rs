@@ -62,6 +62,10 @@ impl BusyMembers {
         self.since(now, member).is_some()
     }
 
+    pub(super) fn spares_more_than(&self, now: Instant, count: usize) -> bool {
+        self.0.len() > count && self.0.keys().filter(|member| self.is_spared(now, **member)).nth(count).is_some()
+    }
+
     /// Returns whether a member may still be busy, and so gets more time to answer.
     pub(super) fn may_be_busy(&self, now: Instant, member: NodeHash) -> bool {
         self.0

@@ -38,6 +38,9 @@ pub(super) const EXTRA_TIME_PERIOD: Duration = Duration::from_secs(30);
 /// The factor by which each exchange fades the counts behind the share of failures. About the last hundred matter.
 pub(super) const LOSS_DECAY: f64 = 0.99;
 
+/// News takes the tree while at most one member in this many is spared.
+pub(super) const MAX_SPARED_ONE_IN: usize = 8;
+
 /// The failure ratio above which this node may miss the news of a refutation.
 pub(super) const LOSSY: f64 = 0.08;
 

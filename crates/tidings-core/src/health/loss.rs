@@ -52,6 +52,11 @@ impl Loss {
         if ratio > 0.03 { ratio.min(0.98) } else { 0.03 }
     }
 
+    /// Returns whether at least three exchanges have been counted, beside those that a new node assumes.
+    pub(super) fn is_measured(&self) -> bool {
+        self.succeeded + self.failed > 12.5
+    }
+
     // The four grades of loss, from the mildest up. Their constants say what each means.
 
     pub(super) fn is_noticeable(&self) -> bool {

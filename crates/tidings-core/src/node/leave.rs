@@ -100,6 +100,8 @@ impl Node {
     /// but no longer counts as under way.
     pub(super) fn dial_for_farewell(&mut self, at: Moment) {
         let patience = self.farewell_patience();
+        // A lost datagram would cost a whole round, so only a cluster that is healthy enough for the tree saves the connections.
+        let connects_at_once = self.tidings.as_ref().is_none_or(|it| !it.tree_carries_farewell(&self.knowledge));
         let Knowledge { members, config, random, .. } = &mut self.knowledge;
         let Some(leaving) = &mut self.leaving else { return };
         let purpose = Purpose::Farewell { version: leaving.version() };
@@ -107,7 +109,7 @@ impl Node {
         let hanging = self.exchanges.silent().filter(|(_, _, sent)| *sent + patience <= at.now);
         let hanging: Vec<&Address> = hanging.map(|(_, to, _)| to).collect();
         for target in leaving.targets(members, config, open, &hanging, random) {
-            self.want(Dial::new(target, purpose));
+            self.want(Dial { connects_at_once, ..Dial::new(target, purpose) });
         }
         // The next call counts the farewells that are open.
         self.release_dials(at);
@@ -143,7 +145,10 @@ impl Node {
 
         let notified = leaving.notified(members, config);
         // In aiocluster's dialect, news takes whole rounds.
-        let is_spreading = self.tidings.is_some() && leaving.await_spreading(self.now, members, config);
+        let is_spreading = self
+            .tidings
+            .as_ref()
+            .is_some_and(|it| leaving.await_spreading(self.now, members, config, it.has_parcels_due()));
         let holds_broadcasts = !messages.broadcasts.are_handed_over(self.now);
         if notified > 0 && ((holds_broadcasts && leaving.await_handover(self.now)) || is_spreading) {
             return;

@@ -56,7 +56,9 @@ impl Node {
             let Some(tidings) = &mut self.tidings else { continue };
             tidings.prober(&mut self.knowledge, at).failed(pending, None);
             match pending.purpose {
-                Purpose::Offer { .. } if self.datagrams.carry(exchange) => tidings.replication.hear_of_offer(false),
+                Purpose::Offer { .. } if self.datagrams.carry(exchange) => {
+                    tidings.replication.hear_of_offer(at.now, false)
+                }
                 // Nothing is under way yet, so another member may be asked.
                 Purpose::Transfer(_) if self.exchanges.is_connecting(exchange) => {
                     // One late connection is too little to stop asking the member, so it is only shown.
@@ -337,7 +339,7 @@ impl Node {
 
         let purpose = pending?.purpose;
         if matches!(purpose, Purpose::Offer { .. }) && from.datagram_room.is_some() {
-            tidings.replication.hear_of_offer(true);
+            tidings.replication.hear_of_offer(at.now, true);
         }
         Some(purpose)
     }

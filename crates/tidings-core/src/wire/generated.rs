@@ -250,7 +250,8 @@ pub struct VersionsPb {
     /// The version up to which the sender holds the reader's key-values. Never in a message that opens an exchange.
     #[prost(uint64, tag = "2")]
     pub your_version: u64,
-    /// The slice of members that the lists cover: a 1 bit, followed by a hash prefix of up to seven bits.
+    /// The slice of members that the lists cover: a 1 bit, followed by a hash prefix of up to seven bits. Updates that
+    /// name their owners by tag need not lie in it.
     #[prost(uint32, tag = "3")]
     pub slice: u32,
     /// Over the members of the slice that count in the fingerprint, the sum of hi(p) XOR lo(p), where p is the 128-bit
@@ -272,7 +273,8 @@ pub struct VersionsPb {
     #[prost(bytes = "vec", tag = "9")]
     pub long: ::prost::alloc::vec::Vec<u8>,
     /// Requests the key-values of the nodes in `wants` as one piece of a transfer, limited to about this many bytes and
-    /// pull_key_values entries. A single value may exceed the limit.
+    /// pull_key_values entries. A single value may exceed the limit. If the request has a `slice`, the piece may hold
+    /// `updates` by tag in place of deltas.
     #[prost(uint64, optional, tag = "10")]
     pub pull_bytes: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "11")]
@@ -287,6 +289,12 @@ pub struct VersionsPb {
     /// holds no key that was deleted up to that version, so a collection up to there need not start the transfer again.
     #[prost(bytes = "vec", tag = "14")]
     pub deletions_known: ::prost::alloc::vec::Vec<u8>,
+    /// In an opening message: its joins in `rumours` and its `updates` travel along the tree. The reader passes them on to all
+    /// members with a higher hash that shares this many first bits with its own: 2 to 64. If the message sets `known`, the
+    /// field only says that the sender's farewell travels along the tree.
+    /// In the answer, with any value: the sender takes that branch, or sends the reader's join along the tree.
+    #[prost(uint64, optional, tag = "15")]
+    pub branch: ::core::option::Option<u64>,
     /// In an opening message, a question about ended members, and in the answer its reply. With pull_bytes, it shows what
     /// the sender holds of the ended members in `wants`.
     #[prost(message, optional, tag = "20")]

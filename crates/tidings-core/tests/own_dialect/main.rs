@@ -16,6 +16,7 @@ mod giving;
 mod lies;
 mod members;
 mod names;
+mod parcels;
 mod peers;
 mod synced;
 mod tables;

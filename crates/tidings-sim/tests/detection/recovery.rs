@@ -90,7 +90,8 @@ fn steady_writers_recover_from_a_cut_and_slow_down_on_a_thin_link() {
     let traffic = |seconds: Range<f64>| -> f64 {
         report.samples.iter().filter(|it| seconds.contains(&it.at_s)).map(|it| it.bytes_per_node_per_s).sum()
     };
-    let share = traffic(80.0..100.0) / traffic(15.0..35.0);
+    // A node that loses packets makes offers. At their full rate, it sends 1,095 bytes a second.
+    let share = traffic(80.0..100.0) / 20.0 / 1_095.0;
     let right = last(&report, |sample| sample.known_live < sample.running as f64) - 40.0;
     println!("thin link with writers: lists are wrong for {right} s, and {share:.2} of the traffic remains");
     assert!(right < 20.0 && share < 0.8);

@@ -41,6 +41,8 @@ pub(super) struct Claims {
     pub(super) key: Option<&'static str>,
     /// Offers, requests and updates of versions name the victim.
     pub(super) is_in_lists: bool,
+    /// The packet is a parcel for a branch of this depth, or confirms one.
+    pub(super) branch: Option<u64>,
     /// The victim is recommended as a synced member and as a server of transfers.
     pub(super) is_recommended: bool,
     pub(super) has_broadcast: bool,
@@ -92,6 +94,7 @@ impl Claims {
             has_broadcast: random.chance(0.15),
             is_fresh: random.chance(0.5),
             is_informed: random.chance(0.5),
+            branch: sometimes(random, 0.3, &[0, 2, 7, 64, u64::MAX]),
         }
     }
 
@@ -208,6 +211,9 @@ impl Claims {
             versions.extend([6, 7, 9].into_iter().flat_map(|number| field(number, &hints)));
             versions.extend(field(8, &list(&update)));
             versions.extend(field(14, &deletions.collect::<Vec<_>>()));
+        }
+        if let Some(depth) = self.branch {
+            versions.extend([varint(15 << 3), varint(depth)].concat());
         }
         if self.is_recommended {
             versions.extend(field(12, hashes));

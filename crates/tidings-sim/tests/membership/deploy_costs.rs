@@ -123,10 +123,10 @@ impl Fleet {
 fn deploy_is_cheap_and_joins_come_with_their_keys() {
     let figures = Fleet::form(100, 0.0).deploy(30);
     println!("{figures:?}");
-    assert!(figures.bytes <= 3_950, "{figures:?}");
+    assert!(figures.bytes <= 1_550, "{figures:?}");
     assert!(figures.share_with_keys >= 0.99, "{figures:?}");
-    assert!(figures.median_delay <= Duration::from_millis(250), "{figures:?}");
-    assert!(figures.delay_of_99_percent <= Duration::from_millis(600), "{figures:?}");
+    assert!(figures.median_delay <= Duration::from_millis(150), "{figures:?}");
+    assert!(figures.delay_of_99_percent <= Duration::from_millis(250), "{figures:?}");
 }
 
 #[test]
@@ -134,9 +134,9 @@ fn forming_host_by_host_is_cheap_and_soon_complete() {
     let mut fleet = Fleet::start(150, 0.0);
     let bytes = fleet.wire_bytes() / 150;
     println!("{bytes} bytes a node");
-    assert!(bytes <= 118_000, "{bytes}");
+    assert!(bytes <= 70_000, "{bytes}");
 
-    fleet.run_for(3 * SECOND);
+    fleet.run_for(SECOND / 2);
     let all: Vec<usize> = fleet.world.running().collect();
     assert!(agree(&fleet.world, &all));
     assert_eq!(wrong_values(&fleet.world, &all), None);

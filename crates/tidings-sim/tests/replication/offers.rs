@@ -6,7 +6,7 @@ use tidings_core::Dialect;
 use tidings_core::wire::tidings::hash_of;
 use tidings_sim::{LinkConfig, World};
 
-use super::{SECOND, empty, settled, time_of};
+use super::{FRESH, SECOND, empty, settled, settled_offering, time_of};
 use crate::common::*;
 
 #[test]
@@ -22,31 +22,23 @@ fn lost_offers_of_steady_writers_are_not_repeated_over_tcp() {
 }
 
 #[test]
-fn rounds_of_steady_writers_replace_offers_unless_they_are_frequent() {
-    // A round opens 1.4 exchanges on average, and five offers are due in a second.
-    for (gossip_interval, expected) in [(SECOND, 5.0..5.8), (SECOND / 4, 10.0..12.0)] {
-        let mut world = empty(1, LinkConfig::default());
-        for index in 0..12 {
-            let mut config = config(index, 1);
-            config.dialect = None;
-            config.gossip_interval = gossip_interval;
-            config.seeds = vec![tidings_sim::address(0)];
-            world.add(config).expect("a valid config");
-        }
-        world.run_until(secs(30));
-        write_steadily(&mut world, 0..12, 2);
+fn offers_are_rare_only_while_many_write_and_none_gets_lost() {
+    // A round opens 1.4 exchanges on average. Offers come five times a second, or a third as often.
+    for (writers, loss, expected) in [(12, 0.0, 2.5..3.7), (3, 0.0, 5.0..7.0), (12, 0.1, 5.0..7.5)] {
+        let mut world = settled(1, 12, with_loss(loss));
+        write_steadily(&mut world, 0..writers, 5);
 
         let before = total(&world, |stats| stats.exchanges_opened);
-        write_steadily(&mut world, 0..12, 10);
+        write_steadily(&mut world, 0..writers, 10);
         let rate = (total(&world, |stats| stats.exchanges_opened) - before) as f64 / 12.0 / 10.0;
-        assert!(expected.contains(&rate), "{rate} exchanges a second with rounds of {gossip_interval:?}");
+        assert!(expected.contains(&rate), "{rate} exchanges a second with {writers} writers and a loss of {loss}");
     }
 }
 
 #[test]
 fn steady_writers_offer_changes_without_waiting_for_a_timer() {
     const NODES: usize = 20;
-    let mut world = settled(1, NODES, LinkConfig::default());
+    let mut world = settled_offering(1, NODES, LinkConfig::default(), FRESH.interval);
     write_steadily(&mut world, 0..NODES, 2);
     world.take_events();
 

@@ -194,12 +194,69 @@ pub(super) const RULES: &[Rule] = &[
         scenarios: &[STALLED_DEPLOY],
     },
     Rule {
+        name: "news-tree",
+        switches: &[("dialect/tidings/exchange/parcels.rs", "            && self.detector.is_idle()", "&& !OFF")],
+        scenarios: &[DEPLOY, DEPLOY_TLS, SPARSE_WRITES],
+    },
+    Rule {
+        name: "newcomer-copies",
+        switches: &[("dialect/tidings/news/tree.rs", "if self.newcomers.len() < MAX_NEWCOMERS", "&& !OFF")],
+        scenarios: &[DEPLOY],
+    },
+    Rule {
+        name: "quiet-by-tree",
+        switches: &[("dialect/tidings/exchange/parcels.rs", "&& self.membership.agrees_lately()", "&& !OFF")],
+        scenarios: &[DEPLOY],
+    },
+    Rule {
+        name: "single-first-pull",
+        switches: &[("dialect/tidings/replication/transfers.rs", "if self.single_until > Some(now)", "&& !OFF")],
+        scenarios: &[DEPLOY],
+    },
+    Rule {
+        name: "spaced-offers",
+        switches: &[("dialect/tidings/replication/changes.rs", "|| self.lost_at.is_some()", "|| OFF")],
+        scenarios: &[STEADY_WRITES],
+    },
+    Rule {
+        name: "lone-writes",
+        switches: &[("dialect/tidings/replication/lists.rs", "if self.replication.changes.are_lone()", "&& !OFF")],
+        scenarios: &[SPARSE_WRITES, LOSSY_WRITES],
+    },
+    Rule {
+        name: "join-surge",
+        switches: &[("dialect/tidings/news/surge.rs", "self.rumours.len() <= MAX_QUEUED", "&& !OFF")],
+        scenarios: &[SURGE, LOSSY_SURGE],
+    },
+    Rule {
         name: "futile-fallback",
         switches: &[("node/connections/pacing.rs", "!self.datagrams.may_be_blocked(now, this.to)", "&& !OFF")],
         scenarios: &[THIN_LINK],
     },
 ];
 
+const DEPLOY: Scenario = (
+    "a member of 80 is replaced in each second",
+    "nodes = 80\nfor = '55s'\nfault = [{ kind = 'churn', at = '25s', each = '1s', lives = '5s', leave = true, for = '30s' }]",
+);
+const DEPLOY_TLS: Scenario = (
+    "the same among 40, with TLS",
+    "nodes = 40\nfor = '55s'\ntls = true
+    fault = [{ kind = 'churn', at = '25s', each = '1s', lives = '5s', leave = true, for = '30s' }]",
+);
+const SURGE: Scenario = (
+    "150 join 10 others within 10 s",
+    "nodes = 10\nfor = '35s'\nfault = [{ kind = 'churn', at = '25s', each = '66ms', lives = '600s', for = '10s' }]",
+);
+const LOSSY_SURGE: Scenario = (
+    "the same at 10 % loss",
+    "nodes = 10\nfor = '35s'\nlink.loss = 0.1
+    fault = [{ kind = 'churn', at = '25s', each = '66ms', lives = '600s', for = '10s' }]",
+);
+const SPARSE_WRITES: Scenario = ("a write a second among 100", "nodes = 100\nfor = '45s'\nworkload.writes_per_s = 1");
+const LOSSY_WRITES: Scenario =
+    ("a write a second among 50, at 30 % loss", "nodes = 50\nfor = '45s'\nlink.loss = 0.3\nworkload.writes_per_s = 1");
+const STEADY_WRITES: Scenario = ("40 writes a second among 40", "nodes = 40\nfor = '45s'\nworkload.writes_per_s = 40");
 const CUT_15: Scenario = (
     "10 of 60 are cut off for 15 s",
     "nodes = 60\nfor = '40s'\nfault = [{ kind = 'partition', at = '25s', who = '10', for = '15s' }]",

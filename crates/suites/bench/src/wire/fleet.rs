@@ -41,9 +41,13 @@ pub struct Plan {
     pub system: Contender,
     /// The number of nodes; at least 4.
     pub nodes: usize,
+    /// How many of them are seeds. Each newcomer is given one of these, in turn.
+    pub seeds: usize,
+    /// How many processes start in a second while the fleet forms; at least 1.
+    pub starts: u32,
     /// The pause between two phases, in which the news of the former fades.
     pub pause: Duration,
-    /// How long the quiet fleet is measured, and how long it is watched for ghosts at the end.
+    /// How long the quiet fleet and its writes are measured, and how long it is watched for ghosts at the end.
     pub length: Duration,
     /// How many members the deploy replaces, one a second; at most half of the nodes.
     pub replacements: usize,

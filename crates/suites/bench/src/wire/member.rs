@@ -72,7 +72,7 @@ pub(super) struct Role {
     /// The node reports when it has the large states of this many other members.
     pub(super) awaited_states: usize,
     pub(super) greed: Option<Greed>,
-    /// The index of the node's seed (tidings only).
+    /// The index of the node's seed (tidings, and the systems of a fleet).
     pub(super) seed: Option<usize>,
     /// The gossip interval (tidings and chitchat only).
     pub(super) interval: Duration,

@@ -46,16 +46,22 @@ pub(super) fn allow_many_children() -> Result<()> {
     Ok(())
 }
 
-/// Sends SIGINT to a child.
+/// What the parent tells a member of a fleet, by SIGINT or SIGUSR1.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Leave,
+    Write,
+}
+
 #[cfg(target_os = "linux")]
-pub(super) fn interrupt(child: &Child) -> Result<()> {
+pub(super) fn order(child: &Child, order: Order) -> Result<()> {
     use rustix::process::{Pid, Signal, kill_process};
 
-    Ok(kill_process(Pid::from_child(child), Signal::INT)?)
+    Ok(kill_process(Pid::from_child(child), if order == Order::Leave { Signal::INT } else { Signal::USR1 })?)
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(super) fn interrupt(_: &Child) -> Result<()> {
+pub(super) fn order(_: &Child, _: Order) -> Result<()> {
     anyhow::bail!("network namespaces exist only on Linux")
 }
 

@@ -100,6 +100,16 @@ impl Membership {
         knowledge.members.get_full(self.table.id_of(hash)?)
     }
 
+    /// Returns the process that a list names by `tag`: a member, or this node.
+    pub(super) fn tagged<'a>(&'a self, knowledge: &'a Knowledge, tag: u64) -> Option<(NodeHash, &'a NodeId, Run)> {
+        // The upper half of a tag is that of the hash.
+        let alike = self.table.rows_from(NodeHash(tag >> 32 << 32)).take_while(|(hash, _)| hash.0 >> 32 == tag >> 32);
+        alike.take(MAX_NEIGHBOURS_SCANNED).find_map(|(hash, id)| {
+            let run = if hash == self.own { knowledge.run } else { knowledge.members.get(id)?.run()? };
+            (tag_of(hash, run) == tag).then_some((hash, id, run))
+        })
+    }
+
     /// Returns the version up to which this node declines a member's key-values, because they exceed its limits.
     pub(super) fn declined_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
         knowledge.members.declined_version(at.now, &knowledge.config, self.table.id_of(hash)?)
@@ -273,7 +283,12 @@ impl Membership {
 
     /// Returns whether the latest messages show that this node has nothing to catch up on.
     pub(super) fn is_up_to_date(&self, knowledge: &Knowledge) -> bool {
-        self.agreeing_messages >= AGREEING_MESSAGES && knowledge.rounds >= WARM_UP_ROUNDS
+        self.agrees_lately() && knowledge.rounds >= WARM_UP_ROUNDS
+    }
+
+    /// Returns whether the latest messages have shown this node's fingerprint.
+    pub(super) fn agrees_lately(&self) -> bool {
+        self.agreeing_messages >= AGREEING_MESSAGES
     }
 
     /// Returns the members whose key-values this node declines, as a peer counts them that holds those.
@@ -387,6 +402,11 @@ impl Membership {
 fn is_young(knowledge: &Knowledge, now: Instant, run: &RunId) -> bool {
     let replaced_at = knowledge.members.ended_run(run).and_then(|ended| ended.replaced_at);
     run.run.is_some() && replaced_at.is_some_and(|at| at + FADE_TIME > now)
+}
+
+/// Returns the name of a run in lists, among nodes that may list other members. A run number takes only the lower half.
+pub(super) fn tag_of(hash: NodeHash, run: Run) -> u64 {
+    hash.0 ^ u64::from(run.number())
 }
 
 /// Returns whether a member is eligible as a gossip peer.

@@ -27,7 +27,7 @@ use super::view::View;
 use budget::SendBudget;
 use changes::Changes;
 use copies::WantedCopies;
-pub(super) use giving::add_short_state;
+pub(super) use giving::{add_short_state, into_updates, short_update};
 pub(super) use lacking::{Lacking, SeenIn, VersionSource};
 pub(super) use lists::{ListsReply, ReplyRoom};
 pub(super) use roster::Roster;
@@ -58,8 +58,8 @@ impl Replication {
     }
 
     /// Records whether an offer in a datagram was answered in one.
-    pub(crate) fn hear_of_offer(&mut self, is_answered: bool) {
-        self.changes.hear_outcome(is_answered);
+    pub(crate) fn hear_of_offer(&mut self, now: Instant, is_answered: bool) {
+        self.changes.hear_outcome(now, is_answered);
     }
 
     /// Renews the budgets, and looks again at what is missing.

@@ -5,7 +5,7 @@
 
 use crate::basics::id::hash::NodeHash;
 use crate::basics::time::Instant;
-use crate::health::constants::{FIRST_ROUNDS, MAX_UNANSWERED};
+use crate::health::constants::{FIRST_ROUNDS, MAX_SPARED_ONE_IN, MAX_UNANSWERED};
 
 use super::Policy;
 
@@ -64,6 +64,20 @@ impl Policy<'_> {
     /// Returns whether news reaches this node so reliably that it needs no extra comparisons of tables.
     pub(crate) fn may_rely_on_news(self) -> bool {
         !self.health.loss.is_heavy()
+    }
+
+    /// Returns whether first-hand news may take the tree, among so many `live` members. Each lost parcel delays a whole
+    /// branch, and each spared member needs rumours anyway.
+    pub(crate) fn may_rely_on_tree(self, live: usize) -> bool {
+        self.health.loss.is_measured()
+            && !self.health.loss.is_noticeable()
+            && !self.health.busy.spares_more_than(self.now, live / MAX_SPARED_ONE_IN)
+    }
+
+    /// Returns whether this node may take a branch of the tree. It asks less than [`Self::may_rely_on_tree`], since a
+    /// node that declines starts rumours beside the tree.
+    pub(crate) fn may_pass_parcels_on(self) -> bool {
+        !self.holds_back(None) && !self.health.loss.is_heavy()
     }
 
     /// Returns whether this node may open fewer exchanges while nothing changes in the cluster.

@@ -60,7 +60,7 @@ impl Node {
     fn is_worth_keeping(&self, now: Instant, member: &NodeId, address: &Address) -> bool {
         let Some(tidings) = &self.tidings else { return false };
         !self.datagrams.may_reach(now, address)
-            && tidings.view().is_regular(&self.knowledge, now, self.knowledge.hash_of(member))
+            && tidings.dials_often(&self.knowledge, now, self.knowledge.hash_of(member))
     }
 
     fn close_idle(&mut self, connection: ExchangeId) {

@@ -106,14 +106,23 @@ impl Leaving {
     }
 
     /// Returns whether the farewell may still be on its way to members that this node has not notified. A new process
-    /// that reached one of them first would make the leave look like a crash. The first call starts that time.
-    pub(crate) fn await_spreading(&mut self, now: Instant, members: &Members, config: &Config) -> bool {
+    /// that reached one of them first would make the leave look like a crash. The first call starts that time. It lasts
+    /// while this node `has_parcels` to send or to hand on.
+    pub(crate) fn await_spreading(
+        &mut self,
+        now: Instant,
+        members: &Members,
+        config: &Config,
+        has_parcels: bool,
+    ) -> bool {
         let spread_at = *self.spread_at.get_or_insert_with(|| {
             let round_trips = self.notified.iter().filter_map(|id| members.get(id)?.round_trip());
             let hops = members.live_len().max(1).ilog2() + 2;
             now + (HOP + round_trips.max().unwrap_or_default()).saturating_mul(hops).min(MAX_SPREADING_TIME)
         });
-        now < spread_at.min(self.deadline) && candidates(members, config).iter().any(|id| !self.notified.contains(*id))
+        (now < spread_at || has_parcels)
+            && now < self.deadline
+            && candidates(members, config).iter().any(|id| !self.notified.contains(*id))
     }
 
     /// Returns whether there is still time for members to pull this node's broadcasts. The first call starts that time.

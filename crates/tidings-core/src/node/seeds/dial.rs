@@ -47,8 +47,7 @@ impl Node {
             node.verdicts.dials_beyond_seeds |= !node.seeds.contains(address);
 
             // Other exchanges may run in datagrams, move to another connection, or leave theirs open.
-            let has_own_connection = |purpose| matches!(purpose, Purpose::Try | Purpose::Farewell { .. });
-            if let Some((exchange, _)) = node.exchanges.dialling(address).find(|(_, it)| has_own_connection(*it)) {
+            if let Some((exchange, _)) = node.exchanges.dialling(address).find(|(_, it)| *it == Purpose::Try) {
                 return Ok(exchange);
             }
             let error = node.exclusion_of(address).unwrap_or(DialError::Busy);

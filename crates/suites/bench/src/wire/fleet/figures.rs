@@ -16,6 +16,8 @@ pub struct Figures {
     /// The time from the last start until all lists were complete.
     pub(super) formed_after: Delays,
     pub(super) quiet: Cost,
+    /// `None` for a system that is not told to write.
+    pub(super) writes: Option<Writes>,
     pub(super) deploy: Cost,
     pub(super) joins: Joins,
     pub(super) kill: Loss,
@@ -39,6 +41,14 @@ pub(super) struct Cost {
     pub(super) connections: f64,
     /// The share of the machine's processor time that was in use, by any program.
     pub(super) load: f64,
+}
+
+/// The phase in which one member writes in each second.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Writes {
+    pub(super) cost: Cost,
+    /// One delay for each write and other member.
+    pub(super) arrivals: Delays,
 }
 
 /// A phase in which members are killed at once.
@@ -147,6 +157,8 @@ impl Figures {
 #[must_use]
 pub fn table(fleets: &[Figures]) -> String {
     let ghosts = format!("ghosts: reported as joined over {} s after the end", GHOST_AFTER.as_secs());
+    let of_writes =
+        |name, cell: fn(&Writes) -> String| row(fleets, name, |of| of.writes.as_ref().map_or("-".to_owned(), cell));
     [
         row(fleets, "system", |of| of.plan.system),
         format!("|---|{}", "---|".repeat(fleets.len())),
@@ -157,6 +169,9 @@ pub fn table(fleets: &[Figures]) -> String {
         row(fleets, "all lists are complete, after the last start", |of| of.formed_after.longest()),
         row(fleets, "quiet, bytes/s a node", |of| of.quiet.bytes_per_second()),
         row(fleets, "quiet, % of a core", |of| of.quiet.percent_of_core()),
+        of_writes("a write a second, bytes/s a node", |of| of.cost.bytes_per_second()),
+        of_writes("a write a second, % of a core", |of| of.cost.percent_of_core()),
+        of_writes("a member has the write, median / 99 %", |of| of.arrivals.median_and(99)),
         row(fleets, "deploy, bytes/s a node", |of| of.deploy.bytes_per_second()),
         row(fleets, "deploy, % of a core", |of| of.deploy.percent_of_core()),
         row(fleets, "a newcomer knows all members, median / 99 %", |of| of.joins.knows_all.median_and(99)),

@@ -25,6 +25,8 @@ struct Life {
     sightings: BTreeMap<usize, Vec<Sighting>>,
     /// The members that it lists as live, itself included.
     listed: BTreeSet<usize>,
+    /// When each write that it has received was made, and when it arrived.
+    writes: Vec<(SystemTime, SystemTime)>,
 }
 
 /// The members of a fleet by index, which is the order of their starts.
@@ -34,8 +36,8 @@ pub(super) struct History(Vec<Life>);
 impl History {
     /// Adds a member, and returns its index.
     pub(super) fn start(&mut self, at: SystemTime) -> usize {
-        let (sightings, listed) = Default::default();
-        self.0.push(Life { started: at, ended: None, cut_off: None, sightings, listed });
+        let (sightings, listed, writes) = Default::default();
+        self.0.push(Life { started: at, ended: None, cut_off: None, sightings, listed, writes });
         self.0.len() - 1
     }
 
@@ -49,6 +51,9 @@ impl History {
 
     pub(super) fn record(&mut self, observer: usize, sighting: Sighting) {
         let life = &mut self.0[observer];
+        if let Seen::Wrote(made) = sighting.seen {
+            return life.writes.push((made, sighting.at));
+        }
         life.sightings.entry(sighting.subject).or_default().push(sighting);
         if sighting.is_join() {
             life.listed.insert(sighting.subject);
@@ -98,6 +103,19 @@ impl History {
             joins.knows_all.add(life.started, knows_all);
         }
         joins
+    }
+
+    /// Measures how long writes took to arrive. `expected` counts each write once for each other member.
+    pub(super) fn arrivals(&self, expected: usize) -> Delays {
+        let mut delays = Delays::default();
+        let mut writes = self.0.iter().flat_map(|life| &life.writes);
+        for _ in 0..expected {
+            match writes.next() {
+                Some((made, arrived)) => delays.add(*made, Some(*arrived)),
+                None => delays.add(SystemTime::UNIX_EPOCH, None),
+            }
+        }
+        delays
     }
 
     /// Measures how long each running member took to stop listing each of the ended `victims` for good.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context as _, Result, bail, ensure};
 use tidings_harness::Running;
 
-use super::figures::{Cost, Cut, Figures, Loss};
+use super::figures::{Cost, Cut, Figures, Loss, Writes};
 use super::history::{Ending, History};
 use super::rack::Rack;
 use super::sighting::Sighting;
@@ -15,11 +15,10 @@ use super::{Contender, Plan};
 use crate::system::socket_address;
 use crate::wire::counters::{Processors, Traffic, connections};
 use crate::wire::member::{Role, Start};
-use crate::wire::parent::{allow_many_children, interrupt};
+use crate::wire::parent::{Order, allow_many_children, order};
 use crate::wire::{Setup, median};
 
-const BETWEEN_STARTS: Duration = Duration::from_millis(100);
-const BETWEEN_REPLACEMENTS: Duration = Duration::from_secs(1);
+const SECOND: Duration = Duration::from_secs(1);
 /// How long the nodes may take to agree on their members after a change. serf repairs a missed join only in a full
 /// exchange, which each of 100 nodes starts every 90 s.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -31,7 +30,7 @@ const RACK_ONE_IN: usize = 25;
 struct Fleet {
     plan: Plan,
     start: Start,
-    /// The processes by index. The first is the seed, and runs to the end.
+    /// The processes by index. The first ones are the seeds, and run to the end.
     running: BTreeMap<usize, Running>,
     /// The processes that were told to leave. Dropping one would kill it.
     leaving: Vec<Running>,
@@ -56,6 +55,7 @@ pub(in crate::wire) fn run(plan: Plan) -> Result<Figures> {
     let formed_after = fleet.history.agreement(fleet.history.last_start().context("no node has started")?);
     thread::sleep(plan.pause);
     let quiet = fleet.rest()?;
+    let writes = if plan.system == Contender::Tidings { Some(fleet.write()?) } else { None };
     let (deploy, newcomers) = fleet.deploy()?;
     fleet.await_agreement()?;
     let joins = fleet.history.joins(&newcomers);
@@ -72,15 +72,15 @@ pub(in crate::wire) fn run(plan: Plan) -> Result<Figures> {
         eprintln!("{line}");
     }
     let mistakes = fleet.history.mistakes();
-    Ok(Figures { plan, forming, formed_after, quiet, deploy, joins, kill, tenth, refill, cuts, mistakes })
+    Ok(Figures { plan, forming, formed_after, quiet, writes, deploy, joins, kill, tenth, refill, cuts, mistakes })
 }
 
 impl Fleet {
     fn form(&mut self) -> Result<Cost> {
-        self.add(None)?;
-        ensure!(self.await_agreement()?, "the seed has not started within {PATIENCE:?}");
+        self.fill(self.plan.seeds, SECOND / 10, None)?;
+        ensure!(self.await_agreement()?, "the seeds have not started within {PATIENCE:?}");
         let meter = self.meter()?;
-        self.fill(self.plan.nodes, BETWEEN_STARTS, None)?;
+        self.fill(self.plan.nodes, SECOND / self.plan.starts, None)?;
         ensure!(self.await_agreement()?, "the nodes have not found each other within {PATIENCE:?}; lower --nodes");
         self.cost_since(&meter)
     }
@@ -91,6 +91,26 @@ impl Fleet {
         self.cost_since(&meter)
     }
 
+    /// Each second, another member writes a key.
+    fn write(&mut self) -> Result<Writes> {
+        let meter = self.meter()?;
+        let (mut next, end) = (Instant::now(), Instant::now() + self.plan.length);
+        let mut writes = 0;
+        for writer in self.running.values().rev().cycle() {
+            if next >= end {
+                break;
+            }
+            order(writer.child(), Order::Write)?;
+            writes += 1;
+            next += SECOND;
+            sleep_until(next);
+        }
+        let cost = self.cost_since(&meter)?;
+        thread::sleep(self.plan.pause);
+        self.listen()?;
+        Ok(Writes { cost, arrivals: self.history.arrivals(writes * (self.running.len() - 1)) })
+    }
+
     /// Each second, the oldest member leaves and one joins under a new name. Also returns the newcomers.
     fn deploy(&mut self) -> Result<(Cost, Vec<usize>)> {
         let meter = self.meter()?;
@@ -99,10 +119,10 @@ impl Fleet {
         for _ in 0..self.plan.replacements {
             self.listen()?;
             let (_, process) = self.take_oldest(Ending::Leave)?;
-            interrupt(process.child())?;
+            order(process.child(), Order::Leave)?;
             self.leaving.push(process);
             newcomers.push(self.add(None)?);
-            next += BETWEEN_REPLACEMENTS;
+            next += SECOND;
             sleep_until(next);
         }
         Ok((self.cost_since(&meter)?, newcomers))
@@ -169,17 +189,18 @@ impl Fleet {
 
     fn add(&mut self, rack: Option<&Rack>) -> Result<usize> {
         let index = self.history.start(SystemTime::now());
-        let role = Role { fleet: Some(self.plan.system), ..Role::default() };
+        let seed = if index < self.plan.seeds { 0 } else { index % self.plan.seeds };
+        let role = Role { fleet: Some(self.plan.system), seed: Some(seed), ..Role::default() };
         let launcher = rack.map(|rack| rack.admit(socket_address(index).ip())).transpose()?;
         self.running.insert(index, self.start.member_through(launcher, index, role)?);
         Ok(index)
     }
 
-    /// Returns the oldest member but the seed, for the caller to end.
+    /// Returns the oldest member that is no seed, for the caller to end.
     fn take_oldest(&mut self, ending: Ending) -> Result<(usize, Running)> {
-        let oldest = self.running.keys().nth(1).copied();
+        let oldest = self.running.keys().nth(self.plan.seeds).copied();
         let oldest = oldest.and_then(|index| self.running.remove_entry(&index));
-        let (index, process) = oldest.context("only the seed is left")?;
+        let (index, process) = oldest.context("only seeds are left")?;
         self.history.end(index, SystemTime::now(), ending);
         Ok((index, process))
     }

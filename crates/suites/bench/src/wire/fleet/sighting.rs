@@ -16,6 +16,8 @@ pub(in crate::wire) enum Seen {
     },
     Died,
     Left,
+    /// A write has arrived that the member made at this time.
+    Wrote(SystemTime),
 }
 
 /// One node's report that the member with the index `subject` has changed. A node also reports its own join.
@@ -40,6 +42,7 @@ impl fmt::Display for Seen {
             Seen::Joined { .. } => "joined",
             Seen::Died => "died",
             Seen::Left => "left",
+            Seen::Wrote(_) => "wrote",
         })
     }
 }

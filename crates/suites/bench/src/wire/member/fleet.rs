@@ -1,10 +1,10 @@
-//! A member of a fleet: it reports every join and end, and leaves on SIGINT.
+//! A member of a fleet: it reports every join, end and write. It writes on SIGUSR1, and leaves on SIGINT.
 
 use std::convert::Infallible;
 use std::io::{self, Write as _};
 use std::process::{self, Command};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, bail};
 use base64ct::{Base64, Encoding as _};
@@ -23,6 +23,8 @@ use crate::wire::report::READY;
 pub(super) const KEY_VALUES: [(&str, &str); 3] = [("role", "web"), ("zone", "eu-west-1a"), ("version", "1.42.0")];
 /// As long as serf waits for its own farewell.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The key in which a member writes the time, in microseconds.
+const TIME_KEY: &str = "time";
 const SERF_RPC_PORT: u16 = 7373;
 
 pub(super) fn run(member: Member, system: Contender) -> Result<Infallible> {
@@ -38,13 +40,26 @@ pub(super) fn run(member: Member, system: Contender) -> Result<Infallible> {
 async fn run_tidings(member: Member) -> Result<Infallible> {
     let cluster = tidings::start(&member).await?;
     beside(report_tidings(cluster.clone()));
+    #[cfg(unix)]
+    beside(write_on_order(cluster.clone()));
     ctrl_c().await?;
     cluster.leave().await;
     process::exit(0)
 }
 
+#[cfg(unix)]
+async fn write_on_order(cluster: tidings::Cluster) -> Result<()> {
+    use tokio::signal::unix::{SignalKind, signal};
+
+    let mut orders = signal(SignalKind::user_defined1())?;
+    while orders.recv().await.is_some() {
+        cluster.set(TIME_KEY, SystemTime::UNIX_EPOCH.elapsed()?.as_micros())?;
+    }
+    Ok(())
+}
+
 async fn report_tidings(cluster: tidings::Cluster) -> Result<()> {
-    let mut events = cluster.subscribe_prefix("no key begins so");
+    let mut events = cluster.subscribe_prefix(TIME_KEY);
     for node in cluster.live_nodes() {
         joined(&cluster, &node).tell(index_of_id(&node).context("a stranger has joined")?)?;
     }
@@ -53,6 +68,9 @@ async fn report_tidings(cluster: tidings::Cluster) -> Result<()> {
             EventKind::NodeJoined { node } => (joined(&cluster, &node), node),
             EventKind::NodeDied { node, .. } => (Seen::Died, node),
             EventKind::NodeLeft { node } => (Seen::Left, node),
+            EventKind::KeyChanged { node, new, .. } if node != cluster.id() => {
+                (Seen::Wrote(SystemTime::UNIX_EPOCH + Duration::from_micros(new.value.parse()?)), node)
+            }
             _ => continue,
         };
         seen.tell(index_of_id(&node).context("a stranger has joined")?)?;
@@ -104,7 +122,7 @@ fn serf(member: &Member) -> Command {
     command.arg(format!("-encrypt={}", Base64::encode_string(&KEY)));
     command.args(KEY_VALUES.map(|(key, value)| format!("-tag={key}={value}")));
     if member.index > 0 {
-        command.arg(format!("-join={}", socket_address(0)));
+        command.arg(format!("-join={}", socket_address(member.role.seed.unwrap_or(0))));
     }
     command
 }

@@ -11,7 +11,8 @@ use crate::system::{Change, index_of, socket_address};
 use crate::wire::report::Report;
 
 pub(super) async fn start(member: &Member) -> Result<Cluster> {
-    let config = Config::lan().with_name(member.name()).with_bind(member.address()).with_seeds([socket_address(0)]);
+    let seeds = member.role.seed.map(socket_address);
+    let config = Config::lan().with_name(member.name()).with_bind(member.address()).with_seeds(seeds);
     Ok(Cluster::start(config.with_keys([Key::from_bytes(KEY)])).await?)
 }
 

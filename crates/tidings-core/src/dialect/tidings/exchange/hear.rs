@@ -42,10 +42,18 @@ struct Relayed<'a> {
 }
 
 impl Tidings {
-    /// Records a message as a sign of life of its sender, and applies what the sender says about itself.
+    /// Records a message as a sign of life of its sender, and applies what the sender says about itself. `origin`
+    /// says whether the sender is news, if it is new here.
     ///
     /// Protocol: `message-counter`.
-    pub(super) fn hear_sender(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) {
+    pub(super) fn hear_sender(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        message: &Message,
+        origin: Origin,
+    ) {
         let known = knowledge.members.get(from.id);
         let same_run = known.filter(|peer| !peer.is_other_run(Some(message.run)));
         // A replayed or reordered message is not a sign of life.
@@ -94,7 +102,12 @@ impl Tidings {
 
         self.prober(knowledge, at).hear_alive(from, MemberRef { hash: from.hash, id: from.id }, from.seen());
         if is_new && knowledge.members.is_live(from.id) {
-            self.news.note(at, from.hash, Change::Appeared(Origin::Unasked));
+            match origin {
+                // Each member has to check a restart for itself.
+                _ if is_successor => self.news.note(at, from.hash, Change::Appeared(Origin::Unasked)),
+                Origin::Unasked => self.spread_join(knowledge, at, from.hash, message),
+                Origin::Asked | Origin::Tree => self.news.note(at, from.hash, Change::Appeared(origin)),
+            }
         }
     }
 
@@ -409,7 +422,7 @@ impl Tidings {
 /// Returns where an entry of this origin was seen.
 fn seen_in(origin: Origin) -> SeenIn {
     match origin {
-        Origin::Unasked => SeenIn::News,
+        Origin::Unasked | Origin::Tree => SeenIn::News,
         Origin::Asked => SeenIn::Table,
     }
 }

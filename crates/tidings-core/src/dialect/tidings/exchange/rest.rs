@@ -40,9 +40,14 @@ pub(in super::super) struct Rest {
 }
 
 impl Tidings {
-    /// Returns whether tables agree, nobody writes, all members answer, and no node is short of processor time.
+    /// Returns whether this node's table agrees with those of its peers, and will probably go on doing so.
+    pub(super) fn keeps_up(&self, knowledge: &Knowledge, now: Instant) -> bool {
+        self.membership.is_quiet(knowledge) || self.keeps_up_by_tree(now)
+    }
+
+    /// Returns whether tables agree, nothing is offered, all members answer, and no node is short of processor time.
     fn is_resting(&self, knowledge: &Knowledge, now: Instant) -> bool {
-        self.membership.is_quiet(knowledge)
+        self.keeps_up(knowledge, now)
             && !self.replication.changes.has_any()
             && self.detector.is_idle()
             && !self.detector.has_unreachable()

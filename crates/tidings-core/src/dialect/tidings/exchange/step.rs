@@ -42,6 +42,8 @@ pub(in super::super) enum Asked {
     All,
     /// The sender's own short key-values. The sender may have skipped longer ones before them.
     ShortKeys,
+    /// Nothing, but the news travels along the tree, so this node starts no rumour or offer.
+    Tree,
 }
 
 /// The next step of an exchange: the message to send, if any, and whether to wait for another.

@@ -8,11 +8,11 @@ use crate::dialect::tidings::membership::Sender;
 use crate::dialect::tidings::membership::entries::{by_hash, known_of};
 use crate::dialect::tidings::membership::sizes::{ENVELOPE, MAX_NEWS_DELTA_BYTES, TABLE_PIECE, USUAL_MESSAGE};
 use crate::knowledge::Knowledge;
-use crate::reconcile::{Budget, Delta, Known, News, draw, news_of, pack, pack_whole};
+use crate::reconcile::{Budget, Delta, Known, News, NodeDelta, draw, news_of, pack, pack_whole};
 use crate::wire::aiocluster::size::Sizes;
-use crate::wire::tidings::{Message, NodeHash, PieceSize};
+use crate::wire::tidings::{Lists, MAX_LIST_ITEMS, Message, NodeHash, PieceSize, Update};
 
-use super::super::membership::Membership;
+use super::super::membership::{Membership, tag_of};
 use super::Replicator;
 use super::short::SHORT_DELTA_BYTES;
 
@@ -49,6 +49,39 @@ pub(in super::super) fn add_short_state(
     }
     message.delta.node_deltas.push(delta);
     len
+}
+
+/// Returns an owner's key-values `above` a version as an update by tag, if there are any and they are short.
+pub(in super::super) fn short_update(
+    membership: &Membership,
+    knowledge: &Knowledge,
+    owner: NodeHash,
+    above: u64,
+) -> Option<Update> {
+    let news = news_for(membership, knowledge, owner, Known::new(above, 0)).filter(|news| news.from == above)?;
+    let (delta, _) = pack_whole(&news, MAX_NEWS_DELTA_BYTES, &Sizes)?;
+    Some(update_of(tag_of(owner, delta.run?), delta))
+}
+
+/// Moves the short deltas of a piece into updates by tag, which do not repeat their owners' ids. In a long one, the id
+/// does not matter.
+pub(in super::super) fn into_updates(knowledge: &Knowledge, piece: &mut Delta) -> Lists {
+    let mut lists = Lists::by_tag();
+    for delta in core::mem::take(&mut piece.node_deltas) {
+        match delta.run {
+            Some(run) if delta.key_values.len() <= MAX_BATCH_KEY_VALUES && lists.updates.len() < MAX_LIST_ITEMS => {
+                lists.updates.push(update_of(tag_of(knowledge.hash_of(&delta.node_id), run), delta));
+            }
+            _ => piece.node_deltas.push(delta),
+        }
+    }
+    lists
+}
+
+pub(super) fn update_of(name: u64, delta: NodeDelta) -> Update {
+    let claim = delta.claim();
+    let to = claim.complete_to.unwrap_or(claim.from);
+    Update { name, from: claim.from, to, as_of: claim.as_of, last_gc: claim.last_gc, key_values: delta.key_values }
 }
 
 /// Returns the owners in a message's `wants`, each once, with the versions that its sender holds.

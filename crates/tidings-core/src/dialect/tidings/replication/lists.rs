@@ -9,14 +9,14 @@ use alloc::vec::Vec;
 use crate::basics::protobuf::Fields;
 use crate::dialect::tidings::membership::sizes::MAX_NEWS_DELTA_BYTES;
 use crate::exchange::Purpose;
-use crate::reconcile::{Known, NodeDelta, pack_whole};
+use crate::reconcile::{Known, pack_whole};
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Hint, Listed, Lists, Message, NodeHash, Offer, Slice, Update};
 
 use super::super::view::starting_hash;
 use super::Replicator;
 use super::changes::{RecentChange, recent};
-use super::giving::news_for;
+use super::giving::{news_for, update_of};
 use super::roster::{Replica, Roster};
 
 /// The most owners that one reply names as too long.
@@ -293,10 +293,4 @@ impl Replicator<'_> {
             }
         }
     }
-}
-
-fn update_of(name: u64, delta: NodeDelta) -> Update {
-    let claim = delta.claim();
-    let to = claim.complete_to.unwrap_or(claim.from);
-    Update { name, from: claim.from, to, as_of: claim.as_of, last_gc: claim.last_gc, key_values: delta.key_values }
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use crate::basics::id::Run;
 use crate::dialect::tidings::membership::table::{MEMBERS_PER_SLICE, Table};
+use crate::dialect::tidings::membership::tag_of;
 use crate::wire::tidings::{Lists, MAX_LIST_ITEMS, NodeHash, Slice};
 
 /// A member of a slice, and the version up to which this node holds its key-values.
@@ -17,9 +18,8 @@ pub(in super::super) struct Replica {
 }
 
 impl Replica {
-    /// Returns the name of this run among nodes that may list other members. A run number takes only the lower half.
     fn tag(&self) -> u64 {
-        self.hash.0 ^ u64::from(self.run.number())
+        tag_of(self.hash, self.run)
     }
 
     /// Returns this member's part of the roster's sum: the two halves of a product of its tag, folded together.

@@ -36,6 +36,9 @@ const MAX_GUESSED: usize = 256;
 /// The largest first piece of a transfer, whose path may be slower than the last.
 const FIRST_PIECE: usize = 16 << 10;
 
+/// A joining node pulls from one member for this long. That often brings everything, and saves two connections.
+const SINGLE_PULL_TIME: Duration = Duration::from_millis(50);
+
 /// Pieces double while they take less time than this beyond a round trip, and halve if they take four times as long.
 const TARGET_PIECE_TIME: Duration = Duration::from_millis(250);
 
@@ -80,6 +83,9 @@ pub(super) struct Transfers {
     fruitless: Bucket,
     /// When the last piece was asked for.
     asked_at: Instant,
+    /// Until this time, a joining node runs only one pull. Set by its first.
+    #[cfg_attr(feature = "record", serde(default))]
+    single_until: Option<Instant>,
     /// The last caller that was asked for key-values which only it claims to have, and until when they may come.
     unproved_invitation: Option<(NodeHash, Instant)>,
 }
@@ -92,6 +98,7 @@ impl Default for Transfers {
             piece: FIRST_PIECE,
             fruitless: Bucket::default(),
             asked_at: Instant::ZERO,
+            single_until: None,
             unproved_invitation: None,
         }
     }
@@ -110,6 +117,11 @@ impl Transfers {
     /// Drops the pulls whose exchanges ended without a reply being handled, as when the server spoke another dialect.
     pub(super) fn expire(&mut self, config: &Config, now: Instant) {
         self.pulls.retain(|_, pull| now < pull.asked_at + 2 * config.exchange_timeouts.total);
+    }
+
+    /// Returns how many pulls may run at a time.
+    fn max_pulls(&self, now: Instant) -> usize {
+        if self.single_until > Some(now) { 1 } else { MAX_PULLS as usize }
     }
 
     fn is_under_way(&self, owner: NodeHash) -> bool {
@@ -132,7 +144,7 @@ impl Replicator<'_> {
         }
 
         self.release_stalled();
-        while self.replication.transfers.pulls.len() < MAX_PULLS as usize {
+        while self.replication.transfers.pulls.len() < self.replication.transfers.max_pulls(now) {
             let mut owners = self.due_owners();
             if owners.is_empty() {
                 return;
@@ -149,8 +161,14 @@ impl Replicator<'_> {
 
             let Some((first, (server, id))) = self.first_with_server(&owners) else { return };
             owners.rotate_left(first);
+            if !self.knowledge.catch_up.is_synced() {
+                self.replication.transfers.single_until.get_or_insert(now + SINGLE_PULL_TIME);
+            }
             self.claim(server, &owners, size);
             self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Transfer(server)));
+        }
+        if let Some(until) = self.replication.transfers.single_until.filter(|until| *until > now) {
+            self.replication.transfers.look_at(until);
         }
     }
 
@@ -270,7 +288,8 @@ impl Replicator<'_> {
     /// Reserves a share of `owners` for the next piece from `server`, and leaves the rest to transfers yet to begin.
     fn claim(&mut self, server: NodeHash, owners: &[NodeHash], PieceSize { bytes, key_values }: PieceSize) {
         debug_assert!(!self.replication.transfers.pulls.contains_key(&server), "two pieces from one server at once");
-        let free = (MAX_PULLS as usize).saturating_sub(self.replication.transfers.pulls.len()).max(1);
+        let transfers = &self.replication.transfers;
+        let free = transfers.max_pulls(self.at.now).saturating_sub(transfers.pulls.len()).max(1);
         let share = if owners.len() > MAX_OWNERS { MAX_OWNERS } else { owners.len().div_ceil(free) };
         let mut owners = owners[..share].to_vec();
         if !self.single_out(&mut owners) {
@@ -342,7 +361,9 @@ impl Replicator<'_> {
         let Some(entry) = self.view.opening_entry(self.knowledge, self.at, owner) else { return };
         message.wants.push(owner);
         // The entry says "live". The versions of members that have left the fingerprint go into `Ended` instead.
+        // Without an entry, the reader takes the copy for empty.
         if self.view.membership.table.is_in_fingerprint(owner)
+            && (entry.max_version, entry.last_gc_version) != (0, 0)
             && !message.rumours.iter().any(|other| other.node == entry.node)
         {
             message.rumours.push(entry);

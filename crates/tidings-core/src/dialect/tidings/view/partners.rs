@@ -87,7 +87,7 @@ impl View<'_> {
         self.answering_successor(knowledge, self.membership.own, 0)
     }
 
-    /// Returns whether this node dials a member so often that a connection to it is worth keeping.
+    /// Returns whether a member gets this node's calls, or is a partner.
     pub(crate) fn is_regular(&self, knowledge: &Knowledge, now: Instant, member: NodeHash) -> bool {
         knowledge.pool.partners.contains(member)
             || self.successor(knowledge).is_some_and(|(hash, _)| hash == member)

@@ -54,10 +54,28 @@ fn versions() -> impl Strategy<Value = Versions> {
     let referrals = list(any::<u64>().prop_map(NodeHash), 0..=MAX_REFERRALS);
     let broadcasts = (list(any::<u64>(), 0..4), any::<(u64, u64)>())
         .prop_map(|(held, (within_ms, cursor))| BroadcastPull { held: held.into_iter().collect(), within_ms, cursor });
-    let questions = (option::of(ended()), option::of(broadcasts));
+    let questions = (option::of(ended()), option::of(broadcasts), any::<Option<u64>>());
     (any::<(Option<u32>, bool)>(), 0..1_u64 << 62, option::of(lists), pull, option::of(referrals), questions).prop_map(
-        |((members, short_table), your_version, lists, (pull, deletions_known), referrals, (ended, broadcasts))| {
-            Versions { members, your_version, lists, pull, deletions_known, referrals, short_table, ended, broadcasts }
+        |(
+            (members, short_table),
+            your_version,
+            lists,
+            (pull, deletions_known),
+            referrals,
+            (ended, broadcasts, branch),
+        )| {
+            Versions {
+                members,
+                your_version,
+                lists,
+                pull,
+                deletions_known,
+                referrals,
+                short_table,
+                ended,
+                broadcasts,
+                branch,
+            }
         },
     )
 }

@@ -9,6 +9,7 @@ use crate::dialect::tidings::detector::suspicions::{AfterRefusal, EarlyStep};
 use crate::dialect::tidings::{MemberRef, news::Change};
 use crate::exchange::{Priority, Purpose};
 use crate::pacer::Dial;
+use crate::status::snapshot::Liveness;
 use crate::suspicion::{Accusation, LivenessReport};
 use crate::wire::tidings::{NodeHash, Status};
 
@@ -18,6 +19,10 @@ use super::{Prober, find};
 impl Prober<'_> {
     /// Handles the end of the connection that this node has kept to a member.
     pub(crate) fn hung_up(&mut self, member: NodeHash) {
+        // A member that has left is expected to end.
+        if self.membership.peer(self.knowledge, member).is_some_and(|peer| peer.liveness() == Liveness::Left) {
+            return;
+        }
         self.note_hangup(member);
         self.begin_probing(member, self.at.now, false);
         self.call_orphan(member);

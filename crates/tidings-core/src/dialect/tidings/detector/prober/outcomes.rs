@@ -62,17 +62,21 @@ impl Prober<'_> {
             Purpose::Relay { target, asked_by } if by == target || !is_late => {
                 self.report(target, asked_by, by == target, from.lived);
             }
-            Purpose::Round(_) | Purpose::News(_) if is_late && from.extras.busy_for.is_some() => {
-                let was_loss = matches!(purpose, Purpose::Round(_)) && self.policy().counts_as_loss(by);
+            Purpose::Round(_) | Purpose::Parcel { .. } | Purpose::News(_)
+                if is_late && from.extras.busy_for.is_some() =>
+            {
+                let was_loss = !matches!(purpose, Purpose::News(_)) && self.policy().counts_as_loss(by);
                 self.knowledge.health.note_gossip(true);
                 self.knowledge.health.take_back_losses(u8::from(was_loss));
             }
             _ if is_late => {}
             // A different node answered at the address: the member has ended, or another run of its name is about to
             // replace it.
-            Purpose::Round(hash) if hash != by => self.begin_probing(hash, sent, false),
+            Purpose::Round(hash) | Purpose::Parcel { to: hash, .. } if hash != by => {
+                self.begin_probing(hash, sent, false)
+            }
             Purpose::Probe(hash) if hash != by => self.count_failure(hash, sent, None),
-            Purpose::Round(_) => {
+            Purpose::Round(_) | Purpose::Parcel { .. } => {
                 self.knowledge.health.note_gossip(true);
                 self.knowledge.health.note_round_exchange(true);
             }
@@ -131,12 +135,12 @@ impl Prober<'_> {
         if let (Purpose::Probe(hash) | Purpose::Keep(hash), Some(Outcome::Refused)) = (purpose, outcome) {
             self.refused(hash, sent);
         }
-        if matches!(purpose, Purpose::Round(_) | Purpose::News(_)) {
+        if matches!(purpose, Purpose::Round(_) | Purpose::Parcel { .. } | Purpose::News(_)) {
             self.knowledge.health.note_gossip(false);
         }
 
         match purpose {
-            Purpose::Round(hash) => self.round_failed(hash, sent, outcome),
+            Purpose::Round(hash) | Purpose::Parcel { to: hash, .. } => self.round_failed(hash, sent, outcome),
             // When many members have vanished at once, rounds alone find too few of them.
             Purpose::News(hash) | Purpose::Ask { helper: hash, .. } if self.misses_many() => {
                 self.begin_probing(hash, sent, false);
@@ -165,7 +169,7 @@ impl Prober<'_> {
         self.detector.records.reach.probe_dropped(member);
     }
 
-    /// Handles a round's exchange that was sent to a member at `sent`, and got no answer. Starts to probe the member if
+    /// Handles a round's exchange or a parcel that was sent to a member at `sent`, and got no answer. Starts to probe the member if
     /// it is trusted, unless it counts as unreachable with this miss.
     fn round_failed(&mut self, hash: NodeHash, sent: Instant, outcome: Option<Outcome>) {
         // A missing answer from an unreachable member proves nothing.

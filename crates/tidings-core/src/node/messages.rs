@@ -61,7 +61,7 @@ impl Node {
     }
 
     /// Sends a query to all other live members, and collects their answers for `timeout`, at most one hour. Each
-    /// answer arrives as a [`Response`], and [`Response::QueryEnded`] marks the end. A member that does not answer may
+    /// answer arrives as a [`Response`](crate::Response), and [`Response::QueryEnded`](crate::Response::QueryEnded) marks the end. A member that does not answer may
     /// have missed the query, or may have nothing to say.
     ///
     /// # Errors
@@ -72,7 +72,7 @@ impl Node {
     }
 
     /// Ends a query before its timeout, and frees capacity for another one. Its later answers are dropped, and
-    /// [`Response::QueryEnded`] does not follow. Does nothing if the query has ended.
+    /// [`Response::QueryEnded`](crate::Response::QueryEnded) does not follow. Does nothing if the query has ended.
     pub fn end_query(&mut self, now: Instant, query: MessageId) {
         self.input(now, |node, _| node.knowledge.messages.queries.end(query));
     }

@@ -151,6 +151,11 @@ impl<K: AsRef<[u8]> + Clone + Ord> Rebalancer<K> {
                 recipient.lacks.remove(key);
             }
         }
+        // Keys that come and go between polls must not pile up in the queue.
+        if self.unplaced.len() > 2 * self.pending.len() + PLACED_PER_POLL {
+            let unplaced = self.pending.iter().filter(|(_, progress)| **progress == Progress::Unplaced);
+            self.unplaced = unplaced.map(|(key, _)| key.clone()).collect();
+        }
     }
 
     /// Returns the transfers to begin now. Read their values before you release the store's lock, and send them

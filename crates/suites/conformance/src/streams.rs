@@ -191,7 +191,16 @@ pub async fn each_refusal_of_a_stream_has_its_error<R: Runtime>() {
     let own = connect(&second, &first.id(), "store").await.err();
     assert_eq!(own, Some(StreamError::TooMany { node: second.id() }));
     drop(streams);
-    connect(&first, &second.id(), "store").await.expect("the slots are free again");
+    // The node may be checking a dropped stream on another thread, and frees its slot only afterwards.
+    let again = async {
+        loop {
+            match connect(&first, &second.id(), "store").await {
+                Err(StreamError::TooMany { .. }) => futures_lite::future::yield_now().await,
+                result => break result,
+            }
+        }
+    };
+    soon::<R, _>("the slots are free again", again).await.expect("the stream opens");
 }
 
 /// A node that stops cuts its streams and ends its listeners, although the program still holds them.

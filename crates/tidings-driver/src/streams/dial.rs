@@ -29,26 +29,21 @@ pub(crate) async fn connect(shared: &Arc<Shared>, to: &NodeId, name: &str) -> Re
     })?;
 
     let table = Table::of(shared);
-    let slot =
-        table.take_slot().ok_or_else(|| StreamError::TooMany { node: shared.read(|node, _| node.id().clone()) })?;
-    match shared.by(shared.clock.after(timeout), open(shared, &table, peer, name, slot)).await {
+    match shared.by(shared.clock.after(timeout), open(shared, &table, peer, name)).await {
         Some(opened) => opened,
         None if shared.lifecycle.stopped.is_raised() => Err(StreamError::Stopped),
         None => Err(failed(to, Outcome::TimedOut, &format_args!("the opening took longer than {timeout:.1?}"))),
     }
 }
 
-async fn open(
-    shared: &Arc<Shared>,
-    table: &Table,
-    peer: StreamPeer,
-    name: &str,
-    slot: Counted,
-) -> Result<MemberStream, StreamError> {
+async fn open(shared: &Arc<Shared>, table: &Table, peer: StreamPeer, name: &str) -> Result<MemberStream, StreamError> {
     let node = peer.id.clone();
     let broken = |failure: Failure| failed(&peer.id, failure.reason(), &shared.protection.explain(&failure));
 
     let _turn = Turn::take(table, &node).await;
+    // Only now, or the calls that wait for a hung member would take the slots of all others.
+    let slot =
+        table.take_slot().ok_or_else(|| StreamError::TooMany { node: shared.read(|own, _| own.id().clone()) })?;
     let mut secured = dial_in_task(shared, &node).await.ok_or(StreamError::Stopped)?.map_err(broken)?;
 
     let (connection, traffic) = (&mut secured.connection, Traffic::default());

@@ -47,7 +47,7 @@ impl Guarded {
     }
 
     /// Cuts the stream if it must end. Returns whether it is still open.
-    fn check(&mut self, shared: &Shared) -> bool {
+    pub(super) fn check(&mut self, shared: &Shared) -> bool {
         let Some(pipe) = self.pipe.upgrade() else { return false };
         let Some(cut) = self.verdict(shared) else {
             pipe.shrink();

@@ -195,10 +195,16 @@ impl Open {
     /// Completes when the socket of a dropped stream may be closed. If the peer's last record met a closed socket, the system
     /// would reset the connection, and discard what it has not delivered yet.
     pub(super) fn poll_linger(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.sending == Sending::Closed && ready!(self.poll_read(context, &mut [0]))? == 0 {
-            // TLS sends its own notification behind that record.
-            ready!(Pin::new(&mut self.socket).poll_read(context, &mut [0]))?;
+        if self.sending != Sending::Closed {
+            return Poll::Ready(Ok(()));
         }
+        if ready!(self.poll_read(context, &mut [0; 4_096]))? > 0 {
+            // Unread bytes cause a reset too. Yield between reads, since the peer may never stop.
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        // TLS sends its own notification behind that record.
+        ready!(Pin::new(&mut self.socket).poll_read(context, &mut [0]))?;
         Poll::Ready(Ok(()))
     }
 }

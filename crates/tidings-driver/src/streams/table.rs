@@ -77,7 +77,11 @@ impl Table {
         let (socket, records) = secured.connection.into_records()?;
         let pipe = Arc::new(Pipe::new(socket, records, slot));
         let stream = MemberStream::new(Arc::clone(shared), peer.id.clone(), Arc::clone(&pipe));
-        let guarded = Guarded::new(shared, &pipe, peer, credential, secured.expiry);
+        let mut guarded = Guarded::new(shared, &pipe, peer, credential, secured.expiry);
+        // The key or CA may have been removed since the handshake.
+        if !guarded.check(shared) {
+            return Ok(stream);
+        }
 
         let mut state = self.lock();
         if state.is_stopped {

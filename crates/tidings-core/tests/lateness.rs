@@ -204,7 +204,8 @@ fn node_out_of_file_descriptors_accuses_nobody() {
 
 #[test]
 fn all_members_spare_a_busy_node_until_it_recovers() {
-    let mut net = Net::new(12, Dialect::Tidings, 1_160);
+    // Frequent offers make the difference plain.
+    let mut net = Net::with(12, Dialect::Tidings, 1_160, |_, config| config.replication_interval = SECOND / 5);
     let dialled_in_ten_seconds = |net: &mut Net| {
         net.forget();
         net.run_with(SECOND * 10, writes);

@@ -29,7 +29,9 @@ pub(crate) async fn connect(shared: &Arc<Shared>, to: &NodeId, name: &str) -> Re
     })?;
 
     let table = Table::of(shared);
-    match shared.by(shared.clock.after(timeout), open(shared, &table, peer, name)).await {
+    // The state of TLS takes kilobytes, which a debug build would copy onto the caller's stack many times.
+    let opening = Box::pin(open(shared, &table, peer, name));
+    match shared.by(shared.clock.after(timeout), opening).await {
         Some(opened) => opened,
         None if shared.lifecycle.stopped.is_raised() => Err(StreamError::Stopped),
         None => Err(failed(to, Outcome::TimedOut, &format_args!("the opening took longer than {timeout:.1?}"))),

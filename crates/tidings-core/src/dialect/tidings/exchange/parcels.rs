@@ -6,9 +6,9 @@
 //!
 //! Protocol: `news-tree`.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::basics::compact;
 use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment};
 use crate::dialect::tidings::Tidings;
@@ -406,7 +406,12 @@ impl Tidings {
         from: Sender<'_>,
         parcel: &Message,
     ) -> Option<Vec<Item>> {
-        let mut items = BTreeMap::new();
+        let updates = from.versions.lists.as_ref().map_or(&[][..], |lists| &lists.updates);
+        if parcel.rumours.len().max(updates.len()) > MAX_QUEUED {
+            return None;
+        }
+
+        let mut items = Vec::new();
         for entry in parcel.own.iter().chain(&parcel.rumours) {
             let member = subject_of(knowledge, entry);
             let is_fresh = if member == self.membership.own {
@@ -415,18 +420,23 @@ impl Tidings {
                 let peer = self.membership.peer(knowledge, member).filter(|peer| peer.run() == Some(entry.run))?;
                 peer.listed_since().is_some_and(|since| now < since + FRESH)
             };
-            items.extend(is_fresh.then_some((member, Item::join(member))));
+            items.extend(is_fresh.then_some(Item::join(member)));
         }
 
-        for update in from.versions.lists.iter().flat_map(|lists| &lists.updates) {
+        for update in updates {
             let (member, ..) = self.membership.tagged(knowledge, update.name)?;
             let state = self.state_of(knowledge, member).filter(|state| state.max_version() >= update.to)?;
             let last = update.key_values.last().and_then(|last| state.get_versioned(&last.key));
             if last.is_some_and(|last| now < last.changed_at + FRESH) {
-                items.entry(member).or_insert(Item::writes(member, 0)).above = update.from;
+                match items.iter_mut().find(|item| item.member == member) {
+                    Some(item) => item.above = update.from,
+                    None => items.push(Item::writes(member, update.from)),
+                }
             }
         }
-        (items.len() <= MAX_QUEUED).then(|| items.into_values().collect())
+        compact::sort_by_key(&mut items, |item| item.member);
+        items.dedup_by_key(|item| item.member);
+        Some(items)
     }
 
     /// Queues items for the members after this node in its branch. Returns whether there was room.

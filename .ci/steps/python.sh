@@ -83,8 +83,9 @@ wheel_in_new_environment() {
 debug_wheel() {
     local arguments="--locked --profile=dev --compression-level=9"
     # Unoptimised generics leave many identical functions. LLD can fold them, and is the default on x86-64.
+    # They also leave 2 MB of relocations, whose packed form needs glibc 2.36.
     if [[ $(uname -m) == x86_64 ]]; then
-        arguments+=" -- -Clink-arg=-Wl,--icf=all"
+        arguments+=" -- -Clink-arg=-Wl,--icf=all,-z,pack-relative-relocs"
     fi
     CARGO_TARGET_DIR=$target MATURIN_PEP517_ARGS=$arguments \
         run pip wheel --quiet --no-deps --wheel-dir "$1" ./crates/tidings-python >&2 || return

@@ -109,6 +109,7 @@ fn writes_spread_in_a_cluster_too_large_for_one_offer() {
     for index in 0..NODES {
         let mut config = config(index, 1);
         config.dialect = Some(Dialect::Tidings);
+        config.replication_interval = SECOND / 5;
         world.add(config).expect("a valid config");
     }
     let introduction = world.introduction().expect("running nodes");

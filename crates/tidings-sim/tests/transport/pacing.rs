@@ -76,7 +76,10 @@ fn exchanges_beside_vanished_hosts(slots: usize) -> u64 {
     const RUNS: u64 = 10;
     let mut completed = 0;
     for seed in 0..RUNS {
-        let mut world = settled(seed, |config| config.max_concurrent_gossip = slots);
+        let mut world = settled(seed, |config| {
+            config.max_concurrent_gossip = slots;
+            config.replication_interval = Duration::from_millis(200);
+        });
         write_steadily(&mut world, 0..NODES / 2, 2);
         for victim in NODES / 2..NODES {
             world.power_off(victim);
